@@ -67,7 +67,7 @@ async function setUpShop(owner, till) {
 
   await till.page.goto(`${origin}/app/till`);
   await till.approve("Continue");
-  as("merchant-2", "member", "staff", "set", await till.code(), "--right", "till", "--daily-limit", "9000");
+  as("merchant-2", "member", "staff", "set", await till.code(), "--right", "till", "--daily-limit", "9000", "--daily-refunds", "100");
   await till.page.locator("main button.primary").tap();
 }
 
@@ -96,7 +96,9 @@ async function payAbroad(customer, till) {
   await till.tab("Refund");
   await till.type("receipt", "A-1\n");
   await till.tap("Confirm", { paid: "2" });
-  await till.sees("Refunded", "¥10.05");
+  await till.sees("Refunded", "S$2.00 (¥10.05)");
+  await till.tab("Today");
+  await till.sees(`${till.t("Refunded to a wallet")}−S$2.00${till.t("Net")}S$2.00`);
 }
 
 async function vote(customer) {

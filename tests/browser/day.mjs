@@ -10,6 +10,7 @@ const [FIRST, SECOND] = process.env.WMALL_SWAP_LANGUAGES ? ["en-GB", "zh-CN"] : 
 const SHOP = "Bakery 面包坊";
 const YES = "Yes, continue";
 const points = (phone, count) => phone.t("{0} {1} points", count, SHOP);
+const count = (phone, units) => phone.t("{0} points", units);
 const figures = (phone, ...rows) => rows.map(([label, value]) => phone.t(label) + value).join("");
 
 async function manage(owner, screen) {
@@ -106,6 +107,7 @@ async function cashSale(till, amount) {
 async function charge(till, keys, receipt) {
   await till.tab("Charge");
   await till.keypad(keys);
+  await till.inspect("till-keypad");
   await till.type("reference", `${receipt}\n`);
   return till.code();
 }
@@ -161,28 +163,42 @@ async function atTheCounter(one, two, customer) {
   await two.type("part", "5\n");
   await customer.page.goto(await two.code());
   await customer.tap("Pay");
-  await two.sees(two.t("Collect the other {0} in cash or by card.", "15.00"));
+  await two.sees(two.t("Collect the other {0} in cash or by card.", "15.00 POINT"));
   await two.inspect("till-split");
 
-  // The first sale comes back, to the other till.
+  // The first sale comes back in two parts, to the other till.
   await two.tab("Refund");
   await two.inspect("till-sales");
+  for (const [fields, amount, taken] of [[{ paid: "1" }, "1.00 POINT", 10], [{}, "2.00 POINT", 20]]) {
+    await two.type("receipt", "0001\n");
+    await two.tap("Confirm", fields);
+    await two.sees(two.t("{0} returned to the wallet", amount), points(two, taken));
+    await two.inspect("till-refunded");
+    await two.tab("Today");
+    await two.page.locator(".row", { hasText: two.t("Refunded to a wallet") }).filter({ hasText: `−${amount}` }).filter({ hasText: "· 0001" }).waitFor();
+    await two.tab("Refund");
+  }
   await two.type("receipt", "0001\n");
-  await two.tap("Confirm");
-  await two.sees("Refunded", points(two, 30));
-  await two.tab("Today");
-  await two.page.locator(".row", { hasText: two.t("Points given as refunds") }).filter({ hasText: "· 0001" }).waitFor();
+  await two.sees(figures(two, ["Refunded to a wallet", "−3.00 POINT"], ["Net", "0.00 POINT"]), "Nothing is left to refund.");
+
+  // A part of the split sale is refunded in cash.
   await two.tab("Refund");
-  await two.type("receipt", "0001\n");
-  await two.sees("Given back as points", "Points taken back");
+  await two.tap("20.00 POINT");
+  await two.sees("Back in cash or by card");
+  await two.inspect("till-refund-split");
+  await two.tap("Confirm", { paid: "0", cash: "4" });
+  await two.sees(two.t("Give back {0} in cash or by card.", "4.00 POINT"));
 
   // The first till loses its connection, and a new shift unlocks it meanwhile.
   await one.tab("Today");
   await one.tap("End the shift");
-  await one.sees(figures(one, ["Payments received", "3.00 POINT"], ["Points awarded", "1,030"]));
+  const shift = figures(one, ["Paid by wallet", "3.00 POINT"], ["Paid in cash or by card", "100.00 POINT"], ["Net", "103.00 POINT"], ["Points awarded", count(one, "1,030")]);
+  await one.explained(one.page.locator("details", { hasText: shift }).waitFor());
   await one.context.setOffline(true);
   await one.tap("Lock");
   await one.approve("Unlock");
+  await one.sees(shift, "No connection. Try again in a moment.");
+  await one.inspect("till-day-offline");
   const late = await cashSale(one, "4.55");
   await one.keypad("2");
   await one.type("customer", `${paid}\n`);
@@ -283,26 +299,34 @@ async function uploadSales(owner) {
 
   for (const counts of [[2, 0], [0, 2]]) {
     await upload("P1,1001,SUCCESS,,9.00,0,0\nP1,1001,REFUND,SUCCESS,0,R1,4.00");
-    await owner.sees(figures(owner, ["Points awarded", 90], ["Points taken back", 40]));
+    await owner.sees(figures(owner, ["Points awarded", count(owner, 90)], ["Points taken back", count(owner, 40)]));
     await owner.inspect("owner-review");
     await owner.tap("Record these sales");
     await owner.sees(owner.t("New entries: {0}. Already recorded: {1}.", ...counts));
   }
+
+  // A large sale would use the tills' share of the limit, and one receipt conflicts with the ledger.
+  await upload("P1,1001,SUCCESS,,8.00,0,0\nP2,,SUCCESS,,1.00,0,0\nP3,1002,SUCCESS,,4000.00,0,0");
+  await owner.sees(figures(owner, ["Skipped: without a member", 1]), owner.t("Receipts that were recorded before with other points: {0}, such as {1}. They stay as they are.", 1, "P1"));
+  await owner.inspect("owner-review-limit");
+  await owner.tap("Record the sales that fit");
+  await owner.sees(owner.t("Sales that were not recorded: {0}", 1), owner.t("Sales left for another day: {0}. Upload the file again then.", 1));
 }
 
 async function closeTheDay(owner, till, customer) {
-  // Awards of 1,000, 30, 45, 20, 500 and 90 points; payments of 3 and 5 POINT; and the refund of the first payment.
-  const book = [["Payments received", "8.00 POINT"], ["Points awarded", "1,685"], ["Points redeemed", 0], ["Points taken back", 70], ["Points given as refunds", 300]];
+  // Wallets paid 3 and 5 POINT, and the cash was 100, 50, 15, 4.55 and 2. The awards were 1,000, 30, 45, 20, 500 and 90 points.
+  const takings = [["Paid by wallet", "8.00"], ["Paid in cash or by card", "171.55"], ["Refunded to a wallet", "−3.00"], ["Refunded in cash or by card", "−4.00"], ["Net", "172.55"]];
+  const book = (phone) => figures(phone, ...takings.map(([label, amount]) => [label, `${amount} POINT`]), ["Points awarded", count(phone, "1,685")], ["Points taken back", count(phone, 70)]);
   for (const phone of [till, owner]) {
     await phone.tab("Today");
-    await phone.sees(figures(phone, ...book));
+    await phone.sees(book(phone));
   }
   await owner.sees("2.50 POINT");
   await owner.inspect("owner-today");
   await owner.tab("Manage");
   await owner.inspect("owner-manage");
   await manage(owner, "statements");
-  await owner.sees("−11.00 POINT", figures(owner, ["Held by customers", 545 + 200 + 70]));
+  await owner.sees(book(owner), "−11.00 POINT", figures(owner, ["Held by customers", 245 + 200 + 70]));
   await owner.inspect("owner-statement");
 
   await till.tab("Cards");

@@ -31,7 +31,7 @@ export class Phone {
   taps = 0;
 
   static async create(locale, { hasPasskey = false, clockOffset = 0, storageState } = {}) {
-    const context = await browser.newContext({ locale, storageState, viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: TIME_ZONE, reducedMotion: "reduce" });
+    const context = await browser.newContext({ locale, storageState, viewport: { width: 360, height: 667 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: TIME_ZONE, reducedMotion: "reduce" });
     const page = await context.newPage();
     page.setDefaultTimeout(120_000);
     page.on("pageerror", (error) => problems.push(error.stack));
@@ -117,6 +117,11 @@ export class Phone {
     await page.locator(".spinner").first().waitFor({ state: "detached" });
     if (process.env.WMALL_SCREENSHOTS) await page.screenshot({ path: `${process.env.WMALL_SCREENSHOTS}/${locale}-${kind}.png`, fullPage: true });
     if (await page.evaluate(() => document.documentElement.scrollWidth > 360)) problems.push(`${kind} is clipped in ${locale}`);
+    const isCovered = () => {
+      const [button, tabs] = ["main > form > .primary:not([hidden]), main > .primary", "nav"].map((query) => document.querySelector(query)?.getBoundingClientRect());
+      return button && tabs && button.bottom > tabs.top;
+    };
+    if (kind.startsWith("till") && (await page.evaluate(isCovered))) problems.push(`the tabs cover the main button of ${kind} in ${locale}`);
     if (locale === "zh-CN") return;
     if (!(await page.evaluate("'axe' in globalThis"))) await page.evaluate(axe);
     const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");

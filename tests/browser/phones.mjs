@@ -30,7 +30,7 @@ async function setUpTill(till) {
   await till.approve("Continue");
   till.address = await till.code();
   await till.inspect("till-setup");
-  owner("member", "staff", "set", till.address, "--right", "till", "--daily-limit", "9000");
+  owner("member", "staff", "set", till.address, "--right", "till", "--daily-limit", "9000", "--daily-refunds", "10");
   await till.tap(till.t("Work for {0}", "Tea House"));
 }
 
@@ -122,8 +122,10 @@ async function payThroughFailures(customer, till) {
 async function serveMembers(customer, till) {
   await till.tab("Today");
   await till.tap(`bill-${till.locale}`);
-  await till.sees("Amount paid");
+  await till.sees("Back to the wallet");
   await till.inspect("till-refund");
+  await till.tap("Confirm");
+  await till.sees("This exceeds today's limit for refunds. The owner can refund it, or raise the limit.");
   await till.tap("Confirm", { paid: "4" });
   await till.sees("Refunded", "4.00 POINT");
   await till.page.goto(`${origin}/app/till#refund`);
@@ -282,12 +284,13 @@ async function recover(customer, friend) {
 
 async function closeDay(till) {
   await till.tab("Today");
-  const totals = [["Payments received", "28.00 POINT"], ["Points awarded", "2,000"], ["Points redeemed", 100], ["Points taken back", 100], ["Points given as refunds", 800]];
+  const totals = [["Paid by wallet", "28.00 POINT"], ["Refunded to a wallet", "−8.00 POINT"], ["Net", "20.00 POINT"]];
+  totals.push(...[["Points awarded", "2,000"], ["Points taken back", 100], ["Points redeemed", 100]].map(([label, count]) => [label, till.t("{0} points", count)]));
   const text = totals.map(([label, value]) => till.t(label) + value).join("");
-  await till.sees(text);
+  await till.sees(text, `${till.t("Refunds left today")}6.00 POINT`);
   await till.inspect("till-day");
   await till.tap("End the shift");
-  await till.sees(`${till.t("Payments received")}14.00 POINT${till.t("Points awarded")}1,000`);
+  await till.explained(till.page.locator("details", { hasText: `${till.t("Net")}10.00 POINT${till.t("Points awarded")}1,000` }).waitFor());
 }
 
 async function readConsoleInChinese() {

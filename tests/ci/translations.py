@@ -9,7 +9,7 @@ CLIENT = Path(__file__).resolve().parents[2] / "client"
 CATALOGUE = CLIENT / "web/explorer/assets/zh.tsv"
 STRING = r'"((?:[^"\\]|\\.)*)"'
 # The importer's files that read an upload. Each sentence in them can reach a page.
-IMPORTER = "amount encoding export notation profile receipts rows sale text workbook catalogue/[fmp]*"
+IMPORTER = "amount encoding export findings notation profile receipts recording rows sale text workbook catalogue/[fmp]*"
 # Comments, attributes, assertions, character literals and the list of totals' labels are not messages.
 NOT_MESSAGES = r"""//[^\n]*|#\[[^\]]*\]|\.expect\("[^"]*"|'\\?.'|"Default Title"|const LABELS[^;]*"""
 

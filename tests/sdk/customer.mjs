@@ -21,18 +21,21 @@ const bill = parseCode(await type("charge #2 1.50"), chain.chainId);
 assert.deepEqual([(await chain.pay(key, bill)).isRepeat, (await chain.pay(key, bill)).isRepeat], [false, true]);
 assert.equal(await read(), "paid");
 for (const [line, expected] of [
-  ["credit #2 1.50", /^credited$/],
-  ["credit #2 1.50", /^credited before/],
-  ["credit #2 9", /^failed: not_found/],
+  ["cash #2 2", /^noted$/],
+  ["repay r1 #2 1.50 0.40", /^repaid$/],
+  ["repay r1 #2 1.50 0.40", /^repaid$/],
+  ["repay r2 #2 1.50 1.20", /^failed: above_payment/],
+  ["repay r2 #2 1.50", /^repaid$/],
+  ["repay r3 #2 9", /^failed: bill_unpaid/],
   ["award #3 40 '#", /^awarded/],
   ["redeem #3 15 #", /^redeemed/],
   ["member #", /^25$/],
   ["restore #3", /^restored/],
   ["restore #3", /^restored/],
   ["refund #5 #3", /^refunded/],
-  ["close", /^paid 1.5000, awarded 540, redeemed 15, reversed 40, credited 165$/],
+  ["close", /^POINT total 3.5000, net 2.0000, awarded 540, reversed 40, redeemed 15, restored 15, credited 0$/],
 ]) {
   assert.match(await type(line), expected, line);
 }
-assert.equal(await chain.balance(key.address, "TEA"), 500n);
+assert.deepEqual([await chain.balance(key.address, "TEA"), await chain.balance(key.address, "POINT")], [350n, 15_000n]);
 till.stdin.end();

@@ -1,34 +1,52 @@
-// A seeded day of a shop with two tills. At closing, the tills, the wallets and the statement must equal a cash book
-// that never reads the ledger. WMALL_SEED chooses another day, and WMALL_ROUNDS a longer one.
+// A seeded day of two shops whose points have different values, each with two tills and the limits that the owner's pages
+// propose. At closing, the tills, the wallets and the statement must equal a cash book. The book is kept in money, from
+// the customers' side, and never reads the ledger. WMALL_SEED chooses another day, and WMALL_ROUNDS a longer one.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { codeLink, parseAmount, parseCode } from "wmall";
+import { codeLink, parseAmount, parseCode, takingsOf } from "wmall";
 import { approveTill, connect, partyKey } from "./parties.mjs";
 
 const { WMALL_SEED = "0", WMALL_ROUNDS = "1", WMALL_CHAIN } = process.env;
-/** A point of the tea shop is worth 0.01 POINT, and each whole POINT of a sale earns one. */
 const CENT = 100n;
 const POINT = 100n * CENT;
-const OPENING_POINTS = 20_000n;
+const OPENING_POINTS = 3000n;
+/** A sale whose refund as points would exceed the proposed limits. */
+const LARGE_SALE = 600n * POINT;
+const MONEY = ["wallet", "cash", "walletRefunded", "cashRefunded"];
+const POINTS = ["awarded", "reversed", "redeemed", "restored", "credited"];
 
-const owner = await connect(await partyKey("merchant-1"));
-const merchant = owner.address;
-const manager = await connect();
-await owner.chain.execute(owner.key, { members: { appoint_manager: { account: manager.address, daily_amount: 0n, daily_points: 10_000_000n } } });
-
-const noTotals = () => ({ paid: 0n, awarded: 0n, redeemed: 0n, reversed: 0n, credited: 0n });
-const book = { tills: new Map(), points: new Map(), day: noTotals() };
+const gateway = await connect(await partyKey("gateway"));
+const noTotals = () => Object.fromEntries([...MONEY, ...POINTS].map((kind) => [kind, 0n]));
 const scan = (code) => parseCode(codeLink("https://shop.example", WMALL_CHAIN, code), WMALL_CHAIN);
 const rejects = (attempt, resultName) => assert.rejects(attempt, { resultName });
 
-/** One counter, with its own queue of customers. Both counters number their receipts from 1. */
+/** Checks the sums that a screen would show against lines of the cash book. */
+function assertTakings({ money: [sums], points }, expected, what) {
+  const { wallet, cash, walletRefunded, cashRefunded } = expected;
+  const shown = { ...noTotals(), ...Object.fromEntries(MONEY.map((kind) => [kind, sums?.[kind] ?? 0n])), ...points };
+  assert.deepEqual({ ...shown, net: sums?.net ?? 0n }, { ...expected, net: wallet + cash - walletRefunded - cashRefunded }, what);
+}
+
+async function openShop(party, symbol) {
+  const owner = { ...(await connect(await partyKey(party))), symbol };
+  const manager = await connect();
+  const limits = { daily_amount: 1000n * POINT, daily_points: 50_000n };
+  await owner.chain.execute(owner.key, { members: { appoint_manager: { account: manager.address, ...limits } } });
+
+  const { decimals } = await owner.chain.asset(symbol);
+  const { current } = await owner.chain.tableEntry("exchange.rates", owner.address);
+  const pointValue = current.price / 10n ** BigInt(4 + decimals);
+  const openingBalance = await owner.chain.balance(owner.address, "POINT");
+  return { owner, manager, merchant: owner.address, pointValue, openingBalance, book: { tills: new Map(), worth: new Map(), day: noTotals() } };
+}
+
+/** One counter, with its own queue of customers. All counters number their receipts from 1. */
 class Counter {
   receipts = 0;
   draws = 0;
-  sales = [];
 
-  static async open(name) {
-    const counter = Object.assign(new Counter(), { name, wallet: await connect(), member: `${name}@example.com` });
+  static async open(shop, name) {
+    const counter = Object.assign(new Counter(), { shop, name, wallet: await connect(), member: `${name}@example.com` });
     await counter.changeShift();
     return counter;
   }
@@ -37,18 +55,23 @@ class Counter {
     return createHash("sha256").update(`${WMALL_SEED} ${this.name} ${this.draws++}`).digest().readUInt32LE() % count;
   }
 
-  /** Writes into the cash book. */
-  note(kind, units, customer = this.wallet.address) {
-    const change = { paid: -units / CENT, awarded: units, credited: units, redeemed: -units, reversed: -units }[kind];
-    book.points.set(customer, (book.points.get(customer) ?? 0n) + change);
-    book.tills.get(this.till.id)[kind] += units;
-    book.day[kind] += units;
+  changeWorth(customer, amount) {
+    const { worth } = this.shop.book;
+    worth.set(customer, (worth.get(customer) ?? 0n) + amount);
   }
 
-  nextSale() {
-    const total = BigInt(300 + this.below(900)) * CENT;
+  /** Writes into the cash book. Cash changes no wallet and no card. */
+  note(sale, kind, units, customer = this.wallet.address) {
+    const { book, pointValue } = this.shop;
+    const sign = ["wallet", "reversed", "redeemed"].includes(kind) ? -1n : 1n;
+    if (!kind.startsWith("cash")) this.changeWorth(customer, sign * units * (MONEY.includes(kind) ? 1n : pointValue));
+
+    for (const totals of [sale.book, book.tills.get(this.till.id), book.day]) totals[kind] += units;
+  }
+
+  nextSale(total = BigInt(300 + this.below(500)) * CENT) {
     const receipt = String(++this.receipts);
-    return { receipt, total, bill: this.till.newBill(receipt, total), points: total / POINT };
+    return { receipt, total, bill: this.till.newBill(receipt, total), points: total / POINT, book: noTotals() };
   }
 
   pay(bill, chain = this.wallet.chain) {
@@ -56,16 +79,24 @@ class Counter {
   }
 
   async complete(sale) {
-    const { bill, total, points } = sale;
+    const { bill, points } = sale;
     const { payer } = await this.till.awaitPayment(bill);
-    await this.till.award(bill.reference, this.till.pointsFor(total, POINT), { account: payer });
+    await this.till.award(bill.reference, points, { account: payer });
 
-    this.note("paid", bill.units);
-    this.note("awarded", points);
-    this.sales.push(sale);
+    this.note(sale, "wallet", bill.units);
+    this.note(sale, "awarded", points);
+    return sale;
+  }
+
+  /** Reads a sale's record, as the refund screen does, and compares it with the book. */
+  async checkedRecord({ receipt, bill, book }) {
+    const record = (await this.till.findRecords(receipt, 0)).find(({ reference }) => reference === bill.reference);
+    assertTakings(record, book, bill.reference);
+    return record;
   }
 
   async changeShift() {
+    const { manager, owner, merchant, book } = this.shop;
     const previous = this.device;
     this.device = await approveTill(manager, owner);
     this.till = this.device.till;
@@ -77,18 +108,19 @@ class Counter {
     }
   }
 
-  async voucherSale(units = this.nextSale().points) {
-    const voucher = scan(await this.till.voucher(this.nextSale().bill.reference, units));
+  async voucherSale(units) {
+    const sale = this.nextSale();
+    const voucher = scan(await this.till.voucher(sale.bill.reference, units ?? sale.points));
     await this.wallet.chain.collect(this.wallet.key, voucher);
     assert.ok((await this.wallet.chain.collect(this.wallet.key, voucher)).isRepeat);
-    this.note("awarded", units);
+    this.note(sale, "awarded", voucher.units);
   }
 
-  async codeScannedTwice() {
-    const sale = this.nextSale();
+  async codeScannedTwice(total) {
+    const sale = this.nextSale(total);
     await this.pay(sale.bill);
     assert.ok((await this.pay(sale.bill)).isRepeat);
-    await this.complete(sale);
+    return this.complete(sale);
   }
 
   async splitSale() {
@@ -98,6 +130,13 @@ class Counter {
     sale.bill = this.till.newBill(sale.receipt, BigInt(100 + this.below(150)) * CENT);
     await this.pay(sale.bill);
     await this.complete(sale);
+
+    const { reference, units } = sale.bill;
+    await this.till.noteCash(`cash:${reference}`, reference, sale.total - units);
+    await this.till.noteCash(`back:${reference}`, reference, 20n * CENT, { isRefund: true });
+    this.note(sale, "cash", sale.total - units);
+    this.note(sale, "cashRefunded", 20n * CENT);
+    assert.equal((await this.checkedRecord(sale)).money[0].total, sale.total);
   }
 
   async mistypedAmount() {
@@ -145,80 +184,123 @@ class Counter {
     this.device.link.state = "up";
     for (const sale of queued) {
       await award(this.till, sale);
-      this.note("awarded", sale.points, this.member);
+      this.note(sale, "awarded", sale.points, this.member);
     }
 
-    await this.till.redeem(this.nextSale().bill.reference, 2n, this.member);
-    this.note("redeemed", 2n, this.member);
+    // The member spends five points, and gets three of them back in two parts.
+    const sale = this.nextSale();
+    const { reference } = sale.bill;
+    await this.till.redeem(reference, 5n, this.member);
+    for (const units of [1n, 2n]) await this.till.refundRedemption(reference, { units, after: await this.till.restoredPoints(reference) });
+    await assert.rejects(this.till.refundRedemption(reference, { units: 3n, after: 3n }), { code: "usage" });
+    this.note(sale, "redeemed", 5n, this.member);
+    this.note(sale, "restored", 3n, this.member);
+    await this.checkedRecord(sale);
   }
 
   async wrongCardScanned() {
-    const { bill, points } = this.nextSale();
+    const sale = this.nextSale();
+    const { bill, points } = sale;
     const barcode = `690000000000${this.name}`;
     await this.till.award(bill.reference, points, { member: barcode });
     await this.till.refund(`${bill.reference}#undone`, bill.reference);
 
-    this.note("awarded", points, barcode);
-    this.note("reversed", points, barcode);
+    this.note(sale, "awarded", points, barcode);
+    this.note(sale, "reversed", points, barcode);
   }
 
-  async refund() {
-    await this.codeScannedTwice();
-    const [{ receipt, bill, points }] = this.sales.splice(this.below(this.sales.length), 1);
-    const found = (await this.till.findSales(receipt, 0)).find(({ reference }) => reference === bill.reference);
-    const part = this.below(2) ? bill.units : 50n * CENT;
+  /** The goods come back in two parts. The connection fails during the first, and the cashier presses the button again. */
+  async refund(total) {
+    const sale = await this.codeScannedTwice(total);
+    const { bill, reference } = await this.checkedRecord(sale);
+    const part = BigInt(1 + this.below(200)) * CENT;
 
-    for (let presses = 0; presses < 2; presses++) {
-      await this.till.refundPayment(found.bill, part);
-      await this.till.refund(`${found.reference}#refund`, found.reference, found.awarded);
-    }
-    this.note("credited", part / CENT);
-    this.note("reversed", points);
+    this.device.link.state = "failing";
+    await assert.rejects(this.device.impatientTill.refundBill(`${reference}#1`, bill, part));
+    this.device.link.state = "up";
+    await this.till.refundBill(`${reference}#1`, bill, part);
+    assert.equal(await this.till.refundedOf(bill), part);
+
+    await rejects(this.till.refundBill(`${reference}#2`, bill, bill.units), "above_payment");
+    await this.till.refundBill(`${reference}#2`, bill);
+    await this.till.refund(`${reference}#points`, reference);
+    this.note(sale, "walletRefunded", bill.units);
+    this.note(sale, "reversed", sale.points);
+    assert.equal((await this.checkedRecord(sale)).money[0].net, 0n);
+  }
+
+  /** A till of release 0.4.0 refunds a part as points. The rest is still due in money. */
+  async refundBegunByOlderTill() {
+    const sale = await this.codeScannedTwice();
+    const points = 5n;
+    await this.till.refundPayment(sale.bill, points * this.shop.pointValue);
+    assert.equal(await this.till.refundPayment(sale.bill), null);
+    await this.till.refundBill(`${sale.bill.reference}#rest`, sale.bill);
+
+    this.note(sale, "credited", points);
+    this.note(sale, "walletRefunded", sale.bill.units - points * this.shop.pointValue);
   }
 
   async serve() {
-    const kinds = ["voucherSale", "splitSale", "mistypedAmount", "customerGivesUp", "cancellationRacesPayment", "walletLosesConnection", "tillLosesConnection", "wrongCardScanned", "refund", "changeShift"];
+    const kinds = ["voucherSale", "splitSale", "mistypedAmount", "customerGivesUp", "cancellationRacesPayment", "walletLosesConnection", "tillLosesConnection", "wrongCardScanned", "refund", "refundBegunByOlderTill", "changeShift"];
     while (kinds.length > 0) await this[kinds.splice(this.below(kinds.length), 1)[0]]();
+  }
+
+  async payIn(units) {
+    await gateway.chain.execute(gateway.key, { reserve: { attest: { to: this.wallet.address, units, reference: `${this.name} ${this.receipts}` } } });
+    this.changeWorth(this.wallet.address, units);
+
+    // The wallet's next read waits for validators that have the money.
+    await this.wallet.chain.cancelBill(this.wallet.key, this.till.newBill("opening", 1n));
   }
 }
 
-const openingBalance = await owner.chain.balance(merchant, "POINT");
-const counters = await Promise.all(["a", "b"].map(Counter.open));
-for (let round = 0; round < Number(WMALL_ROUNDS); round++) {
-  await Promise.all(counters.map((counter) => counter.voucherSale(OPENING_POINTS)));
+async function closeTheBooks({ owner, merchant, pointValue, openingBalance, book }, counters) {
+  // A last transaction of each reader makes its client wait for validators that have the whole day.
+  const [{ till }] = counters;
+  await till.cancel(till.newBill("closing", 1n));
+  const report = await till.readSales(0);
+  assertTakings(report, book.day, "the day");
+  for (const [id, expected] of book.tills) assertTakings(takingsOf(report.movements.filter((one) => one.till === id)), expected, `till ${id}`);
 
-  // Equal receipts at both tills are still two bills.
-  const [first, second] = counters.map(({ till }) => till.newBill("0001", 3n * POINT));
-  await counters[0].pay(first);
-  assert.equal(await counters[1].till.cancel(second), null);
-  counters[0].note("paid", 3n * POINT);
+  const { wallet: paid, walletRefunded, awarded, reversed, redeemed, restored, credited } = book.day;
+  assert.deepEqual((await till.closeDay(0)).totals, { paid, awarded, redeemed, reversed, credited: credited + restored });
 
-  await Promise.all(counters.map((counter) => counter.serve()));
+  let held = 0n;
+  for (const [customer, expected] of book.worth) {
+    const wallet = counters.find((counter) => counter.wallet.address === customer)?.wallet;
+    await wallet?.chain.cancelBill(wallet.key, till.newBill("closing", 1n));
+    const points = wallet ? await wallet.chain.balance(customer, owner.symbol) : (await till.lookUp(customer)).balance;
+    assert.equal(points * pointValue + ((await wallet?.chain.balance(customer, "POINT")) ?? 0n), expected, customer);
+    held += points;
+  }
+
+  const statement = await till.chain.query("settlement", { liability: { merchant, at_ms: Date.now() } });
+  assert.equal(await till.chain.balance(merchant, "POINT"), openingBalance + paid - walletRefunded);
+  assert.deepEqual([statement.awarded, statement.redeemed, statement.reversed, statement.closing].map(BigInt), [awarded + credited + restored, redeemed, reversed, held]);
 }
 
-// A last transaction of each reader makes its client wait for validators that have the whole day.
-const [{ till }] = counters;
-await till.cancel(till.newBill("closing", 1n));
-const report = await till.closeDay(0);
-assert.deepEqual(report.totals, book.day);
-for (const [id, expected] of book.tills) {
-  const totals = noTotals();
-  report.entries.filter((entry) => entry.till === id).forEach(({ kind, units }) => (totals[kind] += units));
-  assert.deepEqual(totals, expected, `till ${id}`);
+async function runDay(shop, names) {
+  const counters = await Promise.all(names.map((name) => Counter.open(shop, name)));
+  await counters[0].payIn(LARGE_SALE);
+  await counters[0].refund(LARGE_SALE);
+  assert.equal((await counters[1].till.limitsLeft()).amount, 1000n * POINT - LARGE_SALE);
+
+  for (let round = 0; round < Number(WMALL_ROUNDS); round++) {
+    await Promise.all(counters.map((counter) => (round === 0 ? counter.voucherSale(OPENING_POINTS) : undefined)));
+    await Promise.all(counters.map((counter) => counter.payIn(100n * POINT)));
+
+    // Equal receipts at both tills are still two bills.
+    const [first, second] = counters.map(({ till }) => till.newBill("0001", 3n * POINT));
+    await counters[0].pay(first);
+    assert.equal(await counters[1].till.cancel(second), null);
+    counters[0].note({ book: noTotals() }, "wallet", 3n * POINT);
+
+    await Promise.all(counters.map((counter) => counter.serve()));
+  }
+  await closeTheBooks(shop, counters);
 }
 
-for (const [customer, expected] of book.points) {
-  const wallet = counters.find((counter) => counter.wallet.address === customer)?.wallet;
-  await wallet?.chain.cancelBill(wallet.key, till.newBill("closing", 1n));
-  assert.equal(wallet ? await wallet.chain.balance(customer, "TEA") : (await till.lookUp(customer)).balance, expected, customer);
-}
-
-const { paid, awarded, credited, redeemed, reversed } = book.day;
-const { open } = await till.chain.query("settlement", { deposit: merchant });
-const points = await till.chain.query("settlement", { liability: { merchant, at_ms: Date.now() } });
-assert.equal(await till.chain.balance(merchant, "POINT"), openingBalance + paid);
-assert.equal(BigInt(open.lines.find(({ kind }) => kind === "points_sold").units), paid);
-assert.deepEqual(
-  [points.awarded, points.redeemed, points.reversed, points.sold, points.closing].map(BigInt),
-  [awarded + credited, redeemed, reversed, paid / CENT, [...book.points.values()].reduce((sum, units) => sum + units)],
-);
+const shops = await Promise.all([openShop("merchant-1", "TEA"), openShop("merchant-2", "NOODLE")]);
+assert.notEqual(shops[0].pointValue, shops[1].pointValue);
+await Promise.all([runDay(shops[0], ["a", "b"]), runDay(shops[1], ["c", "d"])]);

@@ -23,11 +23,12 @@ export async function connect(key = Key.generate()) {
   return { key, link, chain, impatient, address: key.address };
 }
 
-/** Has a merchant or its manager approve a new till. */
+/** Has a merchant or its manager approve a new till, with the limits that the owner's pages propose. */
 export async function approveTill(approver, merchant) {
   const device = await connect();
-  await approver.chain.execute(approver.key, { members: { set_till: { merchant: merchant.address, account: device.address, daily_limit: 100_000n } } });
+  const limits = { daily_points: 10_000n, daily_refunds: 10_000_000n };
+  await approver.chain.execute(approver.key, { members: { approve_till: { merchant: merchant.address, account: device.address, ...limits } } });
 
-  const open = (chain) => Till.open(chain, device.key, "TEA", merchant.key.memberSecret());
+  const open = (chain) => Till.open(chain, device.key, merchant.symbol ?? "TEA", merchant.key.memberSecret());
   return { ...device, till: await open(device.chain), impatientTill: await open(device.impatient) };
 }

@@ -8,8 +8,18 @@ use crate::ids::{AccountId, AssetId};
 use crate::json::{Decimal, MaybeDecimal};
 use crate::table::Table;
 
-/// Maximum length of an asset's name in bytes.
+/// Maximum length of an asset's name: in characters, and before protocol 6 in bytes.
 pub const MAX_NAME: usize = 32;
+
+/// Returns the length of a name, as the limits of a protocol version count it. Internal and unstable.
+#[doc(hidden)]
+pub fn name_length(name: &str, protocol: u16) -> usize {
+    if crate::rules::Rule::NamesInCharacters.is_active(protocol) {
+        name.chars().count()
+    } else {
+        name.len()
+    }
+}
 
 /// An asset's definition and total supply.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]

@@ -197,6 +197,14 @@ impl<'a> TransactionBill<'a> {
         self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
+    /// Returns the payer's allowance if the action has raised it.
+    fn allowance_raised_by_action(&self, state: &Overlay<'_>) -> Option<Allowance> {
+        if !Rule::ClaimPeriodAllowance.is_active(self.rules.protocol) {
+            return None;
+        }
+        Allowance::load(state, &self.payer).filter(|current| Some(*current) != self.allowance)
+    }
+
     /// Gives part of the payer's remaining allowance to each account that the transaction creates
     /// or appoints to a role. Then stores what the payer has left.
     fn share_and_save_allowance(
@@ -206,7 +214,7 @@ impl<'a> TransactionBill<'a> {
         appointed: &[AccountId],
     ) {
         after.share_with_new_accounts(state, appointed);
-        if Some(after) != self.allowance {
+        if Some(after) != self.allowance || self.allowance_raised_by_action(state).is_some() {
             after.save(state, &self.payer);
         }
     }
@@ -244,7 +252,7 @@ impl<'a> TransactionBill<'a> {
             Some(before) => {
                 let after = self
                     .allowance_after_charge(
-                        before,
+                        self.allowance_raised_by_action(state).unwrap_or(before),
                         leaves.saturating_add(work).saturating_add(self.proof_units),
                     )
                     .map_err(|fault| fault as u16)?;

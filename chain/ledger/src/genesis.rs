@@ -10,7 +10,7 @@ use wmall_rbft::{ChainId, Digest, Epoch, PublicKey, Time, ValidatorSet, Validato
 
 use crate::account::{Account, BadKeys};
 use crate::archive_rule::ArchiveRule;
-use crate::asset::{Asset, MAX_NAME};
+use crate::asset::{Asset, MAX_NAME, name_length};
 use crate::codec::encode;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
@@ -161,7 +161,9 @@ pub enum BadGenesis {
     #[error(transparent)]
     Parameters(#[from] BadParameters),
     /// An asset's name is empty or too long.
-    #[error("the name of asset {0} must be 1 to {MAX_NAME} bytes long")]
+    #[error(
+        "the name of asset {0} must be 1 to {MAX_NAME} characters long (bytes before protocol 6)"
+    )]
     Name(AssetId),
     /// The predecessor's state cannot be read.
     #[error(transparent)]
@@ -341,7 +343,7 @@ impl Genesis {
 
         for (number, first) in (known..count).zip(&self.assets) {
             let id = AssetId(number);
-            if !(1..=MAX_NAME).contains(&first.name.len()) {
+            if !(1..=MAX_NAME).contains(&name_length(&first.name, self.protocol())) {
                 return Err(BadGenesis::Name(id));
             }
 

@@ -74,7 +74,9 @@ pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
 pub use allowance::{ALLOWANCE, Exemption, MAX_EXEMPTIONS, WORK_UNIT};
 pub use archive_rule::ArchiveRule;
-pub use asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, MAX_NAME, SYMBOLS, is_symbol};
+pub use asset::{
+    ASSET_TERMS, Asset, AssetTerms, FROZEN, MAX_NAME, SYMBOLS, is_symbol, name_length,
+};
 pub use bill::FEE_TOO_LOW;
 pub use block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 pub use checkpoint::Checkpoint;

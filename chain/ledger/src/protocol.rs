@@ -11,7 +11,7 @@ use crate::state::{Overlay, StateError};
 use crate::table::Table;
 
 /// The newest protocol version that this release can execute.
-pub const NEWEST_PROTOCOL: u16 = 5;
+pub const NEWEST_PROTOCOL: u16 = 6;
 
 /// Returns whether a block gets a checkpoint even though its height is not a multiple of
 /// `checkpoint_interval`.

@@ -197,4 +197,27 @@ rules! {
     CommitteeTerms,
     /// POINT's basket can require a credit rating.
     RatedBasket,
+
+    [since 6]
+    /// The limits on names count characters instead of bytes.
+    NamesInCharacters,
+    /// Staff refund POINT from the merchant's account, within a daily limit. Points that a till has
+    /// given for a payment count as a refund of their value.
+    StaffRefunds,
+    /// A currency trades at the worse of its exchange rate and the newest reports.
+    LeadingReports,
+    /// A merchant's deposit limits the daily purchases of points whose rate is in a foreign currency.
+    DailyPurchaseLimit,
+    /// The council can retire a currency.
+    RetiredCurrencies,
+    /// The points of a merchant that has left keep their price in POINT.
+    FixedPriceAfterLeaving,
+    /// A merchant that has left gets an allowance for serving its cards during the claim period.
+    ClaimPeriodAllowance,
+    /// A committee's holds and scheduled transfers end with its term, and only one of two rival
+    /// elections takes effect.
+    TermEndsPayments,
+    /// Replacing an issuer's key invalidates its signed certificates, and a recount removes the
+    /// ballots that rest on them.
+    Recounts,
 }

@@ -103,6 +103,9 @@ queries! {
     AllStaff = AllStaff(merchant: AccountId) -> Vec<members::Staff> as Staff;
     Managers = Managers(merchant: AccountId) -> Vec<members::Staff> as Staff;
     TillSettings = TillSettings(merchant: AccountId) -> Option<members::TillSettings> as TillSettings;
+    RefundLimits = RefundLimits(merchant: AccountId) -> Vec<members::Staff> as Staff;
+    LimitsLeft = LimitsLeft { merchant: AccountId, account: AccountId, at_ms: u64 }
+        -> Option<members::LimitsLeft> as LimitsLeft;
     Offices = Offices(account: AccountId) -> members::Offices as Offices;
     Allowance = Allowance(account: AccountId) -> Option<u64> as Allowance;
     SignsFor = Signs { account: AccountId, author: AccountId, key: PublicKey } -> bool as Signs;
@@ -156,6 +159,7 @@ queries! {
         -> Option<DecimalText>;
     IsReturned = IsReturned { gateway: AccountId, withdrawal: u64 } -> bool as IsReturned;
     UnreachableGateways = Unreachable -> Vec<reserve::Gateway> as Unreachable;
+    UnreachableGatewaysAt = UnreachableAt { at_ms: u64 } -> Vec<reserve::Gateway> as Unreachable;
     ForeignGateways = Foreign -> Vec<reserve::ForeignGateway> as Foreign;
     WithdrawalAmounts = WithdrawalAmounts { gateway: AccountId, withdrawals: Vec<u64>, holder: Option<AccountId> }
         -> Vec<Option<currencies::Money>> as WithdrawalAmounts;

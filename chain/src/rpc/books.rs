@@ -41,7 +41,7 @@ pub(super) fn report_overdue_work(ledger: &Ledger) -> Result<BacklogView, StateE
         .collect();
     view.late_disputes = late_disputes(&state, now_ms)? as u64;
     view.evm = wmall_chain_runtime::evm::problems(Reader(&state), now_ms)?;
-    view.unreachable_backing = reserve::gateways_unable_to_pay_out(Reader(&state))?
+    view.unreachable_backing = reserve::gateways_unable_to_pay_out(Reader(&state), Some(now_ms))?
         .iter()
         .map(|gateway| gateway.account.address())
         .collect();

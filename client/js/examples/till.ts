@@ -17,7 +17,7 @@ function billOf(receipt: string, amount: string): Bill {
   return till.bill(`${receipt}@${key.address.slice(-8)}`, parseAmount(amount, 4));
 }
 
-async function run([command, receipt, value, member]: string[]): Promise<string> {
+async function run([command, receipt, value, member, amount]: string[]): Promise<string> {
   switch (command) {
     case "charge": {
       const bill = billOf(receipt, value);
@@ -39,12 +39,17 @@ async function run([command, receipt, value, member]: string[]): Promise<string>
     case "restore":
       await till.refundRedemption(receipt);
       return "restored";
-    case "credit":
-      return (await till.refundPayment(billOf(receipt, value))) ? "credited" : "credited before";
+    case "repay":
+      await till.refundBill(receipt, billOf(value, member), amount ? parseAmount(amount, 4) : null);
+      return "repaid";
+    case "cash":
+      await till.noteCash(`cash:${receipt}`, billOf(receipt, value).reference, parseAmount(value, 4));
+      return "noted";
     case "close": {
-      const { totals, untilMs } = await till.closeDay(sinceMs);
+      const { money, points, untilMs } = await till.readSales(sinceMs);
       sinceMs = untilMs;
-      return Object.entries(totals).map(([kind, units]) => `${kind} ${showAmount(units, kind === "paid" ? 4 : decimals)}`).join(", ");
+      const sums = money.map(({ currency, total, net }) => `${currency ?? "POINT"} total ${showAmount(total, 4)}, net ${net < 0n ? "-" : ""}${showAmount(net < 0n ? -net : net, 4)}`);
+      return [...sums, ...Object.entries(points).map(([kind, units]) => `${kind} ${showAmount(units, decimals)}`)].join(", ");
     }
     default:
       return "unknown command";

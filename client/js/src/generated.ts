@@ -129,7 +129,8 @@ export type CurrenciesAct =
   | { name: CurrenciesCurrency }
   | { list: CurrenciesCurrency }
   | { set_reporters: { accounts: Array<string> } }
-  | { post: { as_of_ms: bigint; rates: Array<CurrenciesReportedRate> } };
+  | { post: { as_of_ms: bigint; rates: Array<CurrenciesReportedRate> } }
+  | { retire: { currency: string } };
 export type CurrenciesCurrencyRate = { price: bigint; bid: bigint; ask: bigint; until_ms: bigint; is_bounded: boolean; day: bigint; opening: bigint };
 export type CurrenciesForeignCurrency = { currency: CurrenciesCurrency; rate: CurrenciesCurrencyRate | null };
 export type DutiesAct =
@@ -242,7 +243,8 @@ export type GovAct =
   | { cast: { proposal: bigint; ballot: string } }
   | { set_voter_issuer: { issuer: string | null } }
   | { set_class: { member: string; class: GovMemberClass } }
-  | { set_class_terms: GovClassTerms };
+  | { set_class_terms: GovClassTerms }
+  | "recount";
 export type GovEvent =
   | { proposed: { proposal: bigint } };
 export type GovPoll = { script: number; options: Array<string>; ballots: number; turnout: bigint; winner: number | null };
@@ -336,6 +338,7 @@ export type MallPriceChange =
   | { markdowns: Array<MallMarkdown> }
   | { coupon: MallCoupon }
   | { policy: MallPolicy };
+export type BillsCashNote = { merchant: string; sale: string; currency: string | null; units: bigint; is_refund: boolean; reference: string };
 export type MallAct =
   | { open: MallTerms }
   | "close"
@@ -363,7 +366,8 @@ export type MallAct =
   | { refund_bill: { bill: BillsBill; refund: BillsRefund } }
   | { cancel_bill: { bill: BillsBill; as_till: boolean } }
   | { set_currency: { currency: string | null } }
-  | { in_currency: { currency: string; merchant: string; change: MallPriceChange } };
+  | { in_currency: { currency: string; merchant: string; change: MallPriceChange } }
+  | { note_cash: BillsCashNote };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -430,7 +434,8 @@ export type MembersAct =
   | { set_data_provider: { account: string; is_admitted: boolean } }
   | { appoint_manager: { account: string; daily_amount: bigint; daily_points: bigint } }
   | { set_till: { merchant: string; account: string; daily_limit: bigint | null } }
-  | { set_till_settings: { merchant: string; settings: MembersTillSettings } };
+  | { set_till_settings: { merchant: string; settings: MembersTillSettings } }
+  | { approve_till: { merchant: string; account: string; daily_points: bigint; daily_refunds: bigint } };
 export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersEvent =
   | { member: MembersMember }
@@ -509,7 +514,11 @@ export type ReserveAct =
   | { attest_foreign: { to: string; money: CurrenciesMoney; reference: string } }
   | { top_up: { money: CurrenciesMoney; reference: string } }
   | { take_surplus: { money: CurrenciesMoney; reference: string } }
-  | { transfer: { to: string; units: bigint; reference: string } };
+  | { transfer: { to: string; units: bigint; reference: string } }
+  | { restate: { gateway: string; recorded: CurrenciesMoney; held: CurrenciesMoney; reference: string } }
+  | { transfer_funds: { to: string; units: bigint; sent: CurrenciesMoney | null; received: CurrenciesMoney | null; reference: string } }
+  | { withdraw_foreign: { gateway: string; money: CurrenciesMoney; limit: bigint; reference: string } }
+  | { correct_foreign: { gateway: string; reference: string; money: CurrenciesMoney } };
 export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
 export type ReserveWithdrawal = { id: bigint; holder: string; units: bigint; fee: bigint; reference: string; until_ms: bigint };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
@@ -754,6 +763,7 @@ export interface Types {
   BillsRefund: BillsRefund;
   MallShopRules: MallShopRules;
   MallPriceChange: MallPriceChange;
+  BillsCashNote: BillsCashNote;
   MallAct: MallAct;
   MallOrderState: MallOrderState;
   MallEvent: MallEvent;
@@ -1090,6 +1100,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "list": "CurrenciesCurrency",
         "set_reporters": ["struct", {"accounts": ["list", "account"]}],
         "post": ["struct", {"as_of_ms": "u64", "rates": ["list", "CurrenciesReportedRate"]}],
+        "retire": ["struct", {"currency": "string"}],
     }],
     "CurrenciesCurrencyRate": ["struct", {"price": "u64", "bid": "u64", "ask": "u64", "until_ms": "u64", "is_bounded": "bool", "day": "u64", "opening": "u64"}],
     "CurrenciesForeignCurrency": ["struct", {"currency": "CurrenciesCurrency", "rate": ["option", "CurrenciesCurrencyRate"]}],
@@ -1215,6 +1226,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "set_voter_issuer": ["struct", {"issuer": ["option", "account"]}],
         "set_class": ["struct", {"member": "account", "class": "GovMemberClass"}],
         "set_class_terms": "GovClassTerms",
+        "recount": "unit",
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -1323,6 +1335,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "coupon": "MallCoupon",
         "policy": "MallPolicy",
     }],
+    "BillsCashNote": ["struct", {"merchant": "account", "sale": "string", "currency": ["option", "string"], "units": "u64", "is_refund": "bool", "reference": "string"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1351,6 +1364,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
         "set_currency": ["struct", {"currency": ["option", "string"]}],
         "in_currency": ["struct", {"currency": "string", "merchant": "account", "change": "MallPriceChange"}],
+        "note_cash": "BillsCashNote",
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1426,6 +1440,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "appoint_manager": ["struct", {"account": "account", "daily_amount": "u64", "daily_points": "u64"}],
         "set_till": ["struct", {"merchant": "account", "account": "account", "daily_limit": ["option", "u64"]}],
         "set_till_settings": ["struct", {"merchant": "account", "settings": "MembersTillSettings"}],
+        "approve_till": ["struct", {"merchant": "account", "account": "account", "daily_points": "u64", "daily_refunds": "u64"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1515,6 +1530,10 @@ export const LAYOUTS: Record<string, Layout> = {
         "top_up": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
         "take_surplus": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
         "transfer": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
+        "restate": ["struct", {"gateway": "account", "recorded": "CurrenciesMoney", "held": "CurrenciesMoney", "reference": "string"}],
+        "transfer_funds": ["struct", {"to": "account", "units": "u64", "sent": ["option", "CurrenciesMoney"], "received": ["option", "CurrenciesMoney"], "reference": "string"}],
+        "withdraw_foreign": ["struct", {"gateway": "account", "money": "CurrenciesMoney", "limit": "u64", "reference": "string"}],
+        "correct_foreign": ["struct", {"gateway": "account", "reference": "string", "money": "CurrenciesMoney"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1783,6 +1802,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1016: ["no_effect", "the gateway's money is worth less than the POINT that it backs"],
     1017: ["no_effect", "both gateways must sign a transfer of reserves, and the sender must pay its fee"],
     1018: ["no_effect", "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)"],
+    1019: ["no_effect", "only the gateway and the council can restate the gateway's funds"],
+    1020: ["no_effect", "the money of a transfer differs from its POINT by more than 5%"],
     1100: ["no_effect", "the merchant has not posted a rate"],
     1101: ["stale_rate", "the merchant's rate has expired; the merchant must post it again"],
     1102: ["no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"],
@@ -1790,6 +1811,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1104: ["slippage", "the result would be worse than the trade's limit; get a new quote"],
     1105: ["no_effect", "the trade is too small to yield anything"],
     1106: ["no_effect", "a rate can change its currency only after a day without changes"],
+    1107: ["no_effect", "this exceeds what the merchant's deposit lets customers buy in a day (exchange.foreign_purchases_bps)"],
     1200: ["no_effect", "the merchant has not paid its deposit yet"],
     1201: ["empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"],
     1202: ["deposit_overdue", "the merchant has not covered the shortfall of its deposit"],
@@ -1807,6 +1829,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1307: ["no_effect", "only the foundation's committee appoints its chair"],
     1308: ["no_effect", "only the chair pays from the foundation by itself"],
     1309: ["no_effect", "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL"],
+    1310: ["no_effect", "a committee's holds and scheduled transfers must end within its term and grace period"],
+    1311: ["no_effect", "the committee that placed this hold is no longer in office"],
     1400: ["no_effect", "this account has no rewards to claim; they become claimable when their period is paid"],
     1401: ["no_effect", "only an attestor may report on the store"],
     1402: ["no_effect", "a report must be on the period that ended last"],
@@ -1838,6 +1862,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1616: ["no_effect", "a script counts at most 1,000 ballots"],
     1617: ["no_effect", "a consumer needs this week's certificate from the voters' issuer"],
     1618: ["no_effect", "consumers have already cast 512 different ballots in this poll"],
+    1619: ["no_effect", "another committee took office after this proposal was made"],
+    1620: ["no_effect", "a recount needs a voters' issuer that is not frozen, and has registered its key"],
     1700: ["no_effect", "the merchant has not opened a shop"],
     1701: ["no_effect", "the shop is closed, or its stake is too low"],
     1702: ["no_effect", "the shop does not sell this product or variant"],
@@ -1895,6 +1921,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2303: ["no_effect", "the refund is empty, or exceeds what is left of the payment"],
     2304: ["no_effect", "the bill was cancelled"],
     2305: ["no_effect", "the bill is paid, so it cannot be cancelled"],
+    2306: ["no_effect", "the merchant's account has too little POINT for this refund"],
     2400: ["no_effect", "there is no such contract"],
     2401: ["no_effect", "the code is not a valid contract"],
     2402: ["no_effect", "the contract has no such method"],
@@ -1925,6 +1952,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2703: ["no_effect", "only an appointed reporter posts exchange rates"],
     2704: ["no_effect", "the rates have expired, are older than the reporter's last ones, or are dated in the future"],
     2705: ["no_effect", "the reporter has already posted another rate for this day"],
+    2706: ["no_effect", "the council has retired the currency"],
 };
 
 /** The name and the hint of each result code. */
@@ -1999,6 +2027,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1016: ["backing_gap", "the gateway adds money, and records it with `wmall reserve top-up`"],
     1017: ["transfer_not_signed", "have the other gateway sign the draft of `wmall reserve transfer`"],
     1018: ["rating_too_low", "`wmall mall rating` shows the rating"],
+    1019: ["not_own_funds", "sign with the gateway's key, or ask the council for `wmall reserve overrule-funds`"],
+    1020: ["unequal_transfer", "check the amounts; `wmall currency show` shows the exchange rates"],
     1100: ["no_rate", "the merchant runs `wmall exchange rate`"],
     1101: ["stale_rate", "`wmall points show` shows the merchant's rate and deposit"],
     1102: ["steep_rate_change", "change the rate in smaller steps, over several days"],
@@ -2006,6 +2036,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1104: ["slippage", "`wmall exchange quote` shows the current result"],
     1105: ["trade_too_small", "trade a larger amount"],
     1106: ["currency_change_too_soon", "post the rate in its present currency, or wait for a day"],
+    1107: ["daily_purchases", "buy less, or wait for the next UTC day; a larger deposit raises the limit"],
     1200: ["no_deposit", "the merchant runs `wmall settlement deposit`"],
     1201: ["empty_deposit", "`wmall points show` shows the merchant's rate and deposit"],
     1202: ["deposit_overdue", "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall"],
@@ -2023,6 +2054,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1307: ["not_committee", "send the transaction from the foundation's account, with the committee's signatures"],
     1308: ["not_chair", "`wmall equity term` names the chair"],
     1309: ["above_chair_limit", "wait for the next UTC day, or have the committee sign the payment"],
+    1310: ["beyond_term", "choose an earlier time; `wmall equity term` shows the end"],
+    1311: ["term_ended", "ask the foundation's present committee for the payment"],
     1400: ["no_reward", "claim again after the period is paid"],
     1401: ["not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"],
     1402: ["wrong_period", "report again, on the period that ended last"],
@@ -2054,6 +2087,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1616: ["too_many_ballots", "propose it again with the built-in vote"],
     1617: ["no_certificate", "ask the issuer that `wmall gov classes` names"],
     1618: ["too_many_consumer_ballots", "cast a ballot that another consumer has cast, such as a single option"],
+    1619: ["rival_elected", "propose the committee again, to replace the one in office"],
+    1620: ["issuer_not_restored", "the council lifts the freeze, and the issuer registers its new key and certifies its voters again"],
     1700: ["no_shop", "the merchant runs `wmall mall open`"],
     1701: ["shop_closed", "the merchant can run `wmall mall open`"],
     1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"],
@@ -2111,6 +2146,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2303: ["above_payment", "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount"],
     2304: ["bill_cancelled", "ask the cashier for a new code"],
     2305: ["too_late_to_cancel", "refund the payment instead"],
+    2306: ["shop_lacks_funds", "the merchant adds POINT to its account, or the shop refunds in cash"],
     2400: ["unknown_contract", "`wmall contract ls` lists the contracts"],
     2401: ["invalid_code", "build it as `wmall contract new` does; docs/business/design/contracts.md lists the rules"],
     2402: ["unknown_method", "`wmall contract show` lists its methods"],
@@ -2141,4 +2177,5 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2703: ["not_reporter", "the council appoints reporters with `wmall currency reporters`"],
     2704: ["outdated_report", "post the source's newest rates, and check the clock"],
     2705: ["day_reported", "post the next day's rates; until then the other reporters outweigh a mistake"],
+    2706: ["retired_currency", "use another currency; a gateway passes its reserves on with `wmall reserve transfer`"],
 };

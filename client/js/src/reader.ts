@@ -330,10 +330,15 @@ export class Reader {
     throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
   }
 
+  /** Returns the protocol version in force, as one validator reports it. */
+  async protocol(): Promise<number> {
+    return this.network.inquire(async ({ status }) => status.protocol?.current ?? 1);
+  }
+
   /** Reads a table of protocol 5. Validators of an older release refuse to prove it to most tokens. */
   private async currencyEntry<Name extends keyof Tables>(table: Name, key: Tables[Name][0]): Promise<Tables[Name][1] | null> {
     return this.tableEntry(table, key).catch(async (error: WmallError) => {
-      if (error.code !== "denied" || (await this.network.inquire(async ({ status }) => (status.protocol?.current ?? 1) >= 5))) throw error;
+      if (error.code !== "denied" || (await this.protocol()) >= 5) throw error;
       return null;
     });
   }

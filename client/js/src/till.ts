@@ -11,8 +11,10 @@ import { Key, type MemberSecret } from "./keys.js";
 import type { AssetName } from "./reader.js";
 import type { Executed } from "./receipts.js";
 import { sleep } from "./rpc.js";
+import { AFTER, CREDIT, REDEEMED, movementsOf, receiptOf, recordsOf, takingsOf, tillIdOf } from "./sales.js";
+import type { SaleMovement, SaleRecord, SalesReport } from "./sales.js";
 import { recordForMember } from "./spellings.js";
-import { CREDIT, REDEEMED, entriesOf, receiptOf, salesOf, tillIdOf, totalsOf, type TillReport, type TillSale } from "./takings.js";
+import { entriesOf, salesOf, totalsOf, type TillReport, type TillSale } from "./takings.js";
 
 /** How long `awaitPayment` waits after a bill has expired, for a block that is not final yet. */
 const GRACE_MS = 30_000;
@@ -21,6 +23,20 @@ const MAX_PAGES = 1000;
 const CLAIM_BYTES = 700;
 const CLAIM_ENTRIES = 6;
 const MAX_CLAIM_FEE_IN_AWARD_FEES = 8n;
+const MAX_REFUNDS_OF_A_REDEMPTION = 100;
+
+/** What a staff key can still move today. */
+export interface LimitsLeft {
+  /** Units of the shop's points. */
+  points: bigint;
+  /** The part of `points` that an upload may use. A manager keeps the rest for its tills. */
+  sparePoints: bigint;
+  /** Units of POINT, for refunds. */
+  amount: bigint;
+}
+
+const hasReceipt = (reference: string, receipt: string): boolean =>
+  [reference, receiptOf(reference)].some((text) => text.toLowerCase() === receipt.toLowerCase());
 
 export class Till {
   /** Needs no connection, for a till that has kept its `program`. */
@@ -155,8 +171,14 @@ export class Till {
     return recordForMember(card, member, this.secret, (id) => this.record(reference + REDEEMED, { redeem: { member: id, units } }));
   }
 
-  /** Gives back all points that `redeem` has spent under this reference. */
-  async refundRedemption(receipt: string): Promise<Executed> {
+  /** Returns the units of an award that have not been taken back, or null if no award has this reference. */
+  async awardLeft(reference: string): Promise<bigint | null> {
+    const query = { entry: { merchant: this.program.merchant, reference } };
+    const entry = (await this.chain.query("points", query)) as { reversible: string | null } | null;
+    return entry?.reversible ? BigInt(entry.reversible) : null;
+  }
+
+  private async redemption(receipt: string): Promise<{ member: Uint8Array; units: bigint }> {
     const { merchant } = this.program;
     const reference = receipt + REDEEMED;
     const first = (await this.chain.query("points", { entry: { merchant, reference } })) as { transaction: string } | null;
@@ -164,8 +186,34 @@ export class Till {
     const record = result === 0 && action && "points" in action && "record" in action.points ? action.points.record : null;
     const change = record?.merchant === merchant && record.entries.find((entry) => entry.reference === reference)?.change;
     if (!change || !("redeem" in change)) throw new WmallError("not_found", "no redemption has this reference");
-    const { member, units } = change.redeem;
-    return this.record(CREDIT + reference, { award: { customer: { member }, units } });
+    return change.redeem;
+  }
+
+  /** Each refund's reference states what earlier ones gave back, so two tills cannot return the same points. */
+  private restorationReference(receipt: string, restored: bigint): string {
+    return CREDIT + receipt + (restored > 0n ? AFTER + restored : "") + REDEEMED;
+  }
+
+  /** Returns the units that `refundRedemption` has given back under this reference. */
+  async restoredPoints(receipt: string): Promise<bigint> {
+    let restored = 0n;
+    for (let refunds = 0; refunds < MAX_REFUNDS_OF_A_REDEMPTION; refunds++) {
+      const units = await this.awardLeft(this.restorationReference(receipt, restored));
+      if (!units) break;
+      restored += units;
+    }
+    return restored;
+  }
+
+  /**
+   * Gives back points that `redeem` has spent under this reference, by default all. For a further part, pass the result
+   * of `restoredPoints` as `after`. The same arguments count once.
+   */
+  async refundRedemption(receipt: string, part: { units?: bigint; after?: bigint } = {}): Promise<Executed> {
+    const { member, units: redeemed } = await this.redemption(receipt);
+    const { after = 0n, units = redeemed - after } = part;
+    if (after + units > redeemed) throw new WmallError("usage", "a refund cannot exceed its redemption");
+    return this.record(this.restorationReference(receipt, after), { award: { customer: { member }, units } });
   }
 
   /** Takes back points that `sale` has awarded, by default all that remain. */
@@ -174,8 +222,46 @@ export class Till {
   }
 
   /**
-   * Refunds all or `units` of a paid bill, once. A till cannot spend the merchant's POINT, so the payer gets the shop's
-   * points at their current rate. Returns null if the bill was refunded before.
+   * Refunds `units` of a paid bill, by default all that remain, in what was paid. POINT comes from the merchant's account,
+   * within this key's daily limit. Each part needs a `reference` of its own. Needs protocol 5, and protocol 6 for a till's POINT.
+   */
+  async refundBill(reference: string, bill: BillsBill, units: bigint | null = null): Promise<Executed> {
+    const refund = { lines: [], units, restock: false, reference };
+    return this.chain.execute(this.key, { mall: { refund_bill: { bill: this.identityOf(bill), refund } } });
+  }
+
+  private identityOf({ reference, units, in_points }: BillsBill): BillsBill {
+    return { merchant: this.program.merchant, reference, units, in_points };
+  }
+
+  /** Returns the units that were refunded of a bill, or null unless it is paid. The figure has no proof. */
+  async refundedOf(bill: BillsBill): Promise<bigint | null> {
+    const refunded = await this.chain.query("bills", { refunded: { bill: this.identityOf(bill), party: this.program.merchant } });
+    return typeof refunded === "string" ? BigInt(refunded) : null;
+  }
+
+  /**
+   * Adds a payment or a refund in cash or by card to the record of `sale`. Nothing moves on the ledger. `currency` is the
+   * code of a foreign currency. Needs protocol 6.
+   */
+  async noteCash(reference: string, sale: string, units: bigint, options: { currency?: string | null; isRefund?: boolean } = {}): Promise<Executed> {
+    const { currency = null, isRefund = false } = options;
+    const note = { merchant: this.program.merchant, sale, currency, units, is_refund: isRefund, reference };
+    return this.chain.execute(this.key, { mall: { note_cash: note } });
+  }
+
+  /** Returns what this key can still move today. Null stands for the merchant's own key, or for an older validator. */
+  async limitsLeft(): Promise<LimitsLeft | null> {
+    const limits_left = { merchant: this.program.merchant, account: this.key.address, at_ms: this.chain.now() };
+    const left = (await this.chain.queryIfKnown("members", { limits_left })) as Record<string, string> | null;
+    return left && { points: BigInt(left.points), sparePoints: BigInt(left.spare_points), amount: BigInt(left.amount) };
+  }
+
+  /**
+   * Refunds all or `units` of a paid bill, once, as the shop's points at their current rate. Returns null if the bill was
+   * refunded before.
+   *
+   * @deprecated From protocol 6 on, `refundBill` returns what was paid.
    */
   async refundPayment(bill: BillsBill, units = bill.units): Promise<Executed | null> {
     const { merchant, decimals } = this.program;
@@ -193,28 +279,43 @@ export class Till {
     return this.record(reference, { award: { customer: { account: payment.payer }, units } });
   }
 
-  /** Sums what has become final after `sinceMs`, as one validator reports it. Keep `untilMs` for the next day. */
-  async closeDay(sinceMs: number): Promise<TillReport> {
+  /** Reads what has become final after `sinceMs`, as one validator reports it. Keep `untilMs` for the next day. */
+  async readSales(sinceMs: number): Promise<SalesReport> {
     const { merchant } = this.program;
-    const report: TillReport = { totals: totalsOf([]), entries: [], untilMs: sinceMs, isComplete: false };
+    const movements: SaleMovement[] = [];
+    let untilMs = sinceMs;
+    let isComplete = false;
+
     let before = null;
     for (let pages = 0; pages < MAX_PAGES; pages++) {
       const { entries, next, firstIndexed } = await this.chain.activity(merchant, before);
       const recent = entries.filter(({ timeMs }) => timeMs > sinceMs);
-      report.untilMs = Math.max(report.untilMs, recent[0]?.timeMs ?? 0);
-      report.entries.push(...recent.flatMap((entry) => entriesOf(entry, merchant)));
-      report.isComplete = recent.length < entries.length || (!next && firstIndexed <= 1);
-      if (report.isComplete || !next) break;
+      untilMs = Math.max(untilMs, recent[0]?.timeMs ?? 0);
+      movements.push(...recent.flatMap((entry) => movementsOf(entry, merchant)));
+      isComplete = recent.length < entries.length || (!next && firstIndexed <= 1);
+      if (isComplete || !next) break;
       before = next;
     }
 
-    return { ...report, totals: totalsOf(report.entries) };
+    return { ...takingsOf(movements), movements, untilMs, isComplete };
   }
 
   /** Returns the sales after `sinceMs` with this receipt number or reference, newest first, as one validator reports them. */
+  async findRecords(receipt: string, sinceMs: number): Promise<SaleRecord[]> {
+    const { movements } = await this.readSales(sinceMs);
+    return recordsOf(movements.filter(({ sale }) => hasReceipt(sale, receipt)));
+  }
+
+  /** @deprecated `readSales` also has cash, refunds in POINT and the net takings. */
+  async closeDay(sinceMs: number): Promise<TillReport> {
+    const { movements, untilMs, isComplete } = await this.readSales(sinceMs);
+    const entries = entriesOf(movements);
+    return { totals: totalsOf(entries), entries, untilMs, isComplete };
+  }
+
+  /** @deprecated `findRecords` also has each sale's cash and refunds. */
   async findSales(receipt: string, sinceMs: number): Promise<TillSale[]> {
-    const isWanted = (text: string): boolean => text.toLowerCase() === receipt.toLowerCase();
     const { entries } = await this.closeDay(sinceMs);
-    return salesOf(entries.filter(({ reference }) => [reference, receiptOf(reference)].some(isWanted)));
+    return salesOf(entries.filter(({ reference }) => hasReceipt(reference, receipt)));
   }
 }

@@ -44,14 +44,22 @@ for line in sys.stdin:
             case ["restore", receipt]:
                 till.refund_redemption(receipt)
                 print("restored")
-            case ["credit", receipt, amount]:
-                done = till.refund_payment(bill_of(receipt, amount))
-                print("credited" if done else "credited before")
+            case ["repay", refund, receipt, total, *part]:
+                till.refund_bill(refund, bill_of(receipt, total), parse_amount(part[0], 4) if part else None)
+                print("repaid")
+            case ["cash", receipt, amount]:
+                till.note_cash(f"cash:{receipt}", bill_of(receipt, amount).reference, parse_amount(amount, 4))
+                print("noted")
             case ["close"]:
-                report = till.close_day(since_ms)
+                report = till.read_sales(since_ms)
                 since_ms = report.until_ms
-                totals = report.totals.items()
-                print(", ".join(f"{kind} {show_amount(n, 4 if kind == 'paid' else decimals)}" for kind, n in totals))
+                sums = [
+                    f"{one.currency or 'POINT'} total {show_amount(one.total, 4)}, "
+                    f"net {'-' * (one.net < 0)}{show_amount(abs(one.net), 4)}"
+                    for one in report.money
+                ]
+                sums += [f"{kind} {show_amount(units, decimals)}" for kind, units in report.points.items()]
+                print(", ".join(sums))
             case _:
                 print("unknown command")
     except WmallError as error:

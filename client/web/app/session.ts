@@ -4,7 +4,7 @@ import { randomBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
 import { showAccount } from "wmall/addresses";
 import type { BillsBill } from "wmall/generated";
-import { statedAmountOf } from "wmall/takings";
+import { statedAmountOf } from "wmall/sales";
 import { Explorer, Key, Mailbox, parseAccount, payoutOf, type Client, type Currency, type ExplorerConfig } from "wmall";
 import { load, role, save } from "./storage.js";
 import { Notice, isConnectionError, money, moneyIn, number, short, showPointAs, t } from "./words.js";

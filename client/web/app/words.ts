@@ -36,8 +36,16 @@ export function moneyIn(foreign: Currency | null | undefined, units: bigint): st
 }
 
 export const money = (units: bigint): string => moneyIn(null, units);
-/** Adds a foreign currency's code to the label of an amount. */
-export const inCurrency = (label: string, foreign?: Currency): string => (foreign ? `${label} (${foreign.code})` : label);
+/** Formats POINT to the nearest coin, for figures that are only read. */
+export function roundedMoney(units: bigint): string {
+  const coin = 10n ** BigInt(POINT_DECIMALS - (pointCurrency?.decimals ?? 2));
+  return money(((units + coin / 2n) / coin) * coin);
+}
+
+/** Returns the name of the unit in which amounts of POINT are typed. */
+export const pointUnit = (): string => pointCurrency?.code ?? "POINT";
+/** Adds the unit to the label of an amount. */
+export const inCurrency = (label: string, foreign?: Currency): string => `${label} (${foreign?.code ?? pointUnit()})`;
 export const time = (ms: number | bigint, timeZone?: string): string =>
   new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
 export const short = (address: string): string => `${address.slice(0, 10)}…${address.slice(-6)}`;
@@ -81,6 +89,10 @@ export const CAUSES: [codes: string, text: string][] = [
   ["entry_conflict reference_used", t("This receipt number was used for something else.")],
   ["slippage terms_changed", t("The price has changed. Check it and try again.")],
   ["stale_rate no_rate empty_deposit", t("The shop's points cannot be converted at the moment.")],
+  ["daily_purchases", t("No more of these points can be bought today.")],
+  ["above_payment", t("A refund cannot exceed its payment.")],
+  ["shop_lacks_funds", t("The shop's account has too little for this refund.")],
+  ["retired_currency", t("This currency is no longer in use.")],
   ["stale_currency", t("There is no current exchange rate for this currency. Try again later.")],
   ["wrong_shop_currency", t("The shop has changed its currency. Reload this page.")],
   ["no_certificate", t("Your certificate has expired, or you have none.")],

@@ -214,6 +214,8 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
             "till",
             "--daily-limit",
             "9000",
+            "--daily-refunds",
+            "100",
         ],
     );
     cluster.run(&[

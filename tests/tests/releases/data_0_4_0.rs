@@ -93,7 +93,8 @@ fn assert_stop_and_freeze_hold(cluster: &Cluster) {
     frozen.send_and_wait(cluster, &pay);
 }
 
-/// Signs again what the release signed with a protected key. Ed25519 signatures are deterministic.
+/// Signs again what the release signed with a protected key. Ed25519 signatures are deterministic, and
+/// the statement names the epoch, so this runs before the upgrade.
 fn sign_with_protected_key(cluster: &Cluster, kind: &str) {
     let settings = format!("directories.tokendir = {}\n", saved_path(cluster, "tokens"));
     let statement = cluster.path("ready");
@@ -125,9 +126,9 @@ fn cluster_is_read_upgraded_extended_and_restored() {
     let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_4_0");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
+    sign_with_protected_key(cluster, "encrypted");
 
     upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
-    sign_with_protected_key(cluster, "encrypted");
     read_and_extend_0_3_0_data(cluster);
     read_mirrored_versions_and_lifecycle_text(cluster);
     read_currencies_and_the_foreign_reserve(cluster);
@@ -142,9 +143,9 @@ fn cluster_is_read_upgraded_extended_and_restored() {
 #[ignore = "test-all: needs anvil, Chromium and SoftHSM"]
 fn evm_queues_phones_and_token_continue_after_the_upgrade() {
     let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_4_0");
-    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
-
     sign_with_protected_key(cluster, "token");
+
+    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
     continue_evm_queues_and_phones(cluster);
 
     let buyer = saved_user(cluster, "buyer");

@@ -17,6 +17,8 @@ use crate::{accrual, keys};
 /// The number of the `reserve` module. It may take back units that it has issued, in order to
 /// correct a mistaken attestation.
 const RESERVE_MODULE_ID: u16 = 10;
+/// The number of the `mall` module. It may pay a refund from a merchant's account.
+const MALL_MODULE_ID: u16 = 17;
 
 impl Context<'_, '_> {
     /// Returns an account's holding of an asset, with a zero balance if it never held any.
@@ -302,6 +304,25 @@ impl Context<'_, '_> {
 
         self.charge_and_authorize(|this| this.pots.contains(pot))?;
         self.move_units(*pot, *owner, asset, units)
+    }
+
+    /// Like [`Self::transfer`], without the signature of `merchant`. The caller has checked that the
+    /// merchant's staff returns a payment of `customer`. Internal and unstable.
+    #[doc(hidden)]
+    pub fn refund_from_merchant(
+        &mut self,
+        merchant: &AccountId,
+        customer: &AccountId,
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
+        self.charge_and_authorize(|this| {
+            this.is_rule_active(Rule::StaffRefunds) && this.module == MALL_MODULE_ID
+        })?;
+        self.check_not_frozen(merchant, asset)?;
+        self.check_recipient(customer)?;
+
+        self.move_units(*merchant, *customer, asset, units)
     }
 
     /// Fails if a freeze of any kind keeps an asset from leaving an account.

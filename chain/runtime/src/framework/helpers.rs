@@ -82,6 +82,27 @@ pub(crate) fn is_valid_text(text: &str, max: usize) -> bool {
     (1..=max).contains(&text.len()) && !text.contains(char::is_control)
 }
 
+/// Like [`is_valid_text`], for a name that people read. From protocol 6 on, `max` counts characters.
+pub(crate) fn is_valid_name(name: &str, max: usize, protocol: u16) -> bool {
+    (1..=max).contains(&wmall_ledger::name_length(name, protocol))
+        && !name.contains(char::is_control)
+}
+
+/// Returns a rule on the length of names, in the unit that a protocol version counts.
+pub(crate) fn name_rule(rule: &str, protocol: u16) -> String {
+    if wmall_ledger::Rule::NamesInCharacters.is_active(protocol) {
+        rule.into()
+    } else {
+        format!("{rule}; before protocol 6, each byte counts as a character")
+    }
+}
+
+/// Like [`require`], for a rule on the length of names.
+pub(crate) fn require_name(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Outcome {
+    let rule = name_rule(rule, context.protocol());
+    require(context, holds, &rule)
+}
+
 /// Returns all entries of an ordered table. Only invariants and tables of bounded size may use this.
 pub(crate) fn read_all_values<V: Encode + Decode<()>>(
     state: Reader<'_>,

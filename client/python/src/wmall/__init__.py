@@ -11,6 +11,7 @@ from .keys import Key, MemberSecret
 from .mailbox import Letter, Mailbox
 from .reader import ActivityPage, AssetInfo, Balance, HistoryPage
 from .receipts import Executed, Place, decode_action, encode_action, encode_transaction
+from .sales import SaleMoney, SaleMovement, SalesReport
 from .shop import Shop
 from .till import Bill, MemberCard, Till, TillEntry, TillReport, Voucher, code_link
 
@@ -30,6 +31,9 @@ __all__ = [
     "MemberCard",
     "MemberSecret",
     "Place",
+    "SaleMoney",
+    "SaleMovement",
+    "SalesReport",
     "SealedAddress",
     "Shop",
     "Till",

@@ -241,11 +241,14 @@ CurrenciesAct_SetReportersFields = TypedDict("CurrenciesAct_SetReportersFields",
 CurrenciesAct_SetReporters = TypedDict("CurrenciesAct_SetReporters", {"set_reporters": CurrenciesAct_SetReportersFields})
 CurrenciesAct_PostFields = TypedDict("CurrenciesAct_PostFields", {"as_of_ms": int, "rates": list[CurrenciesReportedRate]})
 CurrenciesAct_Post = TypedDict("CurrenciesAct_Post", {"post": CurrenciesAct_PostFields})
+CurrenciesAct_RetireFields = TypedDict("CurrenciesAct_RetireFields", {"currency": str})
+CurrenciesAct_Retire = TypedDict("CurrenciesAct_Retire", {"retire": CurrenciesAct_RetireFields})
 CurrenciesAct = (
     CurrenciesAct_Name
     | CurrenciesAct_List
     | CurrenciesAct_SetReporters
     | CurrenciesAct_Post
+    | CurrenciesAct_Retire
 )
 CurrenciesCurrencyRate = TypedDict("CurrenciesCurrencyRate", {"price": int, "bid": int, "ask": int, "until_ms": int, "is_bounded": bool, "day": int, "opening": int})
 CurrenciesForeignCurrency = TypedDict("CurrenciesForeignCurrency", {"currency": CurrenciesCurrency, "rate": CurrenciesCurrencyRate | None})
@@ -421,7 +424,7 @@ GovAct_SetClassFields = TypedDict("GovAct_SetClassFields", {"member": str, "clas
 GovAct_SetClass = TypedDict("GovAct_SetClass", {"set_class": GovAct_SetClassFields})
 GovAct_SetClassTerms = TypedDict("GovAct_SetClassTerms", {"set_class_terms": GovClassTerms})
 GovAct = (
-    Literal["hand_over", "retire"]
+    Literal["hand_over", "retire", "recount"]
     | GovAct_Lock
     | GovAct_SetGroup
     | GovAct_Stand
@@ -579,6 +582,7 @@ MallPriceChange = (
     | MallPriceChange_Coupon
     | MallPriceChange_Policy
 )
+BillsCashNote = TypedDict("BillsCashNote", {"merchant": str, "sale": str, "currency": str | None, "units": int, "is_refund": bool, "reference": str})
 MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
 MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
 MallAct_List = TypedDict("MallAct_List", {"list": MallAct_ListFields})
@@ -626,6 +630,7 @@ MallAct_SetCurrencyFields = TypedDict("MallAct_SetCurrencyFields", {"currency": 
 MallAct_SetCurrency = TypedDict("MallAct_SetCurrency", {"set_currency": MallAct_SetCurrencyFields})
 MallAct_InCurrencyFields = TypedDict("MallAct_InCurrencyFields", {"currency": str, "merchant": str, "change": MallPriceChange})
 MallAct_InCurrency = TypedDict("MallAct_InCurrency", {"in_currency": MallAct_InCurrencyFields})
+MallAct_NoteCash = TypedDict("MallAct_NoteCash", {"note_cash": BillsCashNote})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -653,6 +658,7 @@ MallAct = (
     | MallAct_CancelBill
     | MallAct_SetCurrency
     | MallAct_InCurrency
+    | MallAct_NoteCash
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -725,6 +731,8 @@ MembersAct_SetTillFields = TypedDict("MembersAct_SetTillFields", {"merchant": st
 MembersAct_SetTill = TypedDict("MembersAct_SetTill", {"set_till": MembersAct_SetTillFields})
 MembersAct_SetTillSettingsFields = TypedDict("MembersAct_SetTillSettingsFields", {"merchant": str, "settings": MembersTillSettings})
 MembersAct_SetTillSettings = TypedDict("MembersAct_SetTillSettings", {"set_till_settings": MembersAct_SetTillSettingsFields})
+MembersAct_ApproveTillFields = TypedDict("MembersAct_ApproveTillFields", {"merchant": str, "account": str, "daily_points": int, "daily_refunds": int})
+MembersAct_ApproveTill = TypedDict("MembersAct_ApproveTill", {"approve_till": MembersAct_ApproveTillFields})
 MembersAct = (
     Literal["leave"]
     | MembersAct_Admit
@@ -736,6 +744,7 @@ MembersAct = (
     | MembersAct_AppointManager
     | MembersAct_SetTill
     | MembersAct_SetTillSettings
+    | MembersAct_ApproveTill
 )
 MembersMember = TypedDict("MembersMember", {"account": str, "id": int, "name": str, "roles": list[MembersRole], "status": MembersStatus, "deposit": int})
 MembersEvent_Member = TypedDict("MembersEvent_Member", {"member": MembersMember})
@@ -907,6 +916,14 @@ ReserveAct_TakeSurplusFields = TypedDict("ReserveAct_TakeSurplusFields", {"money
 ReserveAct_TakeSurplus = TypedDict("ReserveAct_TakeSurplus", {"take_surplus": ReserveAct_TakeSurplusFields})
 ReserveAct_TransferFields = TypedDict("ReserveAct_TransferFields", {"to": str, "units": int, "reference": str})
 ReserveAct_Transfer = TypedDict("ReserveAct_Transfer", {"transfer": ReserveAct_TransferFields})
+ReserveAct_RestateFields = TypedDict("ReserveAct_RestateFields", {"gateway": str, "recorded": CurrenciesMoney, "held": CurrenciesMoney, "reference": str})
+ReserveAct_Restate = TypedDict("ReserveAct_Restate", {"restate": ReserveAct_RestateFields})
+ReserveAct_TransferFundsFields = TypedDict("ReserveAct_TransferFundsFields", {"to": str, "units": int, "sent": CurrenciesMoney | None, "received": CurrenciesMoney | None, "reference": str})
+ReserveAct_TransferFunds = TypedDict("ReserveAct_TransferFunds", {"transfer_funds": ReserveAct_TransferFundsFields})
+ReserveAct_WithdrawForeignFields = TypedDict("ReserveAct_WithdrawForeignFields", {"gateway": str, "money": CurrenciesMoney, "limit": int, "reference": str})
+ReserveAct_WithdrawForeign = TypedDict("ReserveAct_WithdrawForeign", {"withdraw_foreign": ReserveAct_WithdrawForeignFields})
+ReserveAct_CorrectForeignFields = TypedDict("ReserveAct_CorrectForeignFields", {"gateway": str, "reference": str, "money": CurrenciesMoney})
+ReserveAct_CorrectForeign = TypedDict("ReserveAct_CorrectForeign", {"correct_foreign": ReserveAct_CorrectForeignFields})
 ReserveAct = (
     ReserveAct_Open
     | ReserveAct_List
@@ -926,6 +943,10 @@ ReserveAct = (
     | ReserveAct_TopUp
     | ReserveAct_TakeSurplus
     | ReserveAct_Transfer
+    | ReserveAct_Restate
+    | ReserveAct_TransferFunds
+    | ReserveAct_WithdrawForeign
+    | ReserveAct_CorrectForeign
 )
 ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
 ReserveWithdrawal = TypedDict("ReserveWithdrawal", {"id": int, "holder": str, "units": int, "fee": int, "reference": str, "until_ms": int})
@@ -1233,6 +1254,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "list": "CurrenciesCurrency",
         "set_reporters": ["struct", {"accounts": ["list", "account"]}],
         "post": ["struct", {"as_of_ms": "u64", "rates": ["list", "CurrenciesReportedRate"]}],
+        "retire": ["struct", {"currency": "string"}],
     }],
     "CurrenciesCurrencyRate": ["struct", {"price": "u64", "bid": "u64", "ask": "u64", "until_ms": "u64", "is_bounded": "bool", "day": "u64", "opening": "u64"}],
     "CurrenciesForeignCurrency": ["struct", {"currency": "CurrenciesCurrency", "rate": ["option", "CurrenciesCurrencyRate"]}],
@@ -1358,6 +1380,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "set_voter_issuer": ["struct", {"issuer": ["option", "account"]}],
         "set_class": ["struct", {"member": "account", "class": "GovMemberClass"}],
         "set_class_terms": "GovClassTerms",
+        "recount": "unit",
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -1466,6 +1489,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "coupon": "MallCoupon",
         "policy": "MallPolicy",
     }],
+    "BillsCashNote": ["struct", {"merchant": "account", "sale": "string", "currency": ["option", "string"], "units": "u64", "is_refund": "bool", "reference": "string"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1494,6 +1518,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
         "set_currency": ["struct", {"currency": ["option", "string"]}],
         "in_currency": ["struct", {"currency": "string", "merchant": "account", "change": "MallPriceChange"}],
+        "note_cash": "BillsCashNote",
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1569,6 +1594,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "appoint_manager": ["struct", {"account": "account", "daily_amount": "u64", "daily_points": "u64"}],
         "set_till": ["struct", {"merchant": "account", "account": "account", "daily_limit": ["option", "u64"]}],
         "set_till_settings": ["struct", {"merchant": "account", "settings": "MembersTillSettings"}],
+        "approve_till": ["struct", {"merchant": "account", "account": "account", "daily_points": "u64", "daily_refunds": "u64"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1658,6 +1684,10 @@ LAYOUTS: dict[str, list[Any]] = {
         "top_up": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
         "take_surplus": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
         "transfer": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
+        "restate": ["struct", {"gateway": "account", "recorded": "CurrenciesMoney", "held": "CurrenciesMoney", "reference": "string"}],
+        "transfer_funds": ["struct", {"to": "account", "units": "u64", "sent": ["option", "CurrenciesMoney"], "received": ["option", "CurrenciesMoney"], "reference": "string"}],
+        "withdraw_foreign": ["struct", {"gateway": "account", "money": "CurrenciesMoney", "limit": "u64", "reference": "string"}],
+        "correct_foreign": ["struct", {"gateway": "account", "reference": "string", "money": "CurrenciesMoney"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1926,6 +1956,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1016: ("no_effect", "the gateway's money is worth less than the POINT that it backs"),
     1017: ("no_effect", "both gateways must sign a transfer of reserves, and the sender must pay its fee"),
     1018: ("no_effect", "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)"),
+    1019: ("no_effect", "only the gateway and the council can restate the gateway's funds"),
+    1020: ("no_effect", "the money of a transfer differs from its POINT by more than 5%"),
     1100: ("no_effect", "the merchant has not posted a rate"),
     1101: ("stale_rate", "the merchant's rate has expired; the merchant must post it again"),
     1102: ("no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"),
@@ -1933,6 +1965,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1104: ("slippage", "the result would be worse than the trade's limit; get a new quote"),
     1105: ("no_effect", "the trade is too small to yield anything"),
     1106: ("no_effect", "a rate can change its currency only after a day without changes"),
+    1107: ("no_effect", "this exceeds what the merchant's deposit lets customers buy in a day (exchange.foreign_purchases_bps)"),
     1200: ("no_effect", "the merchant has not paid its deposit yet"),
     1201: ("empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"),
     1202: ("deposit_overdue", "the merchant has not covered the shortfall of its deposit"),
@@ -1950,6 +1983,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1307: ("no_effect", "only the foundation's committee appoints its chair"),
     1308: ("no_effect", "only the chair pays from the foundation by itself"),
     1309: ("no_effect", "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL"),
+    1310: ("no_effect", "a committee's holds and scheduled transfers must end within its term and grace period"),
+    1311: ("no_effect", "the committee that placed this hold is no longer in office"),
     1400: ("no_effect", "this account has no rewards to claim; they become claimable when their period is paid"),
     1401: ("no_effect", "only an attestor may report on the store"),
     1402: ("no_effect", "a report must be on the period that ended last"),
@@ -1981,6 +2016,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1616: ("no_effect", "a script counts at most 1,000 ballots"),
     1617: ("no_effect", "a consumer needs this week's certificate from the voters' issuer"),
     1618: ("no_effect", "consumers have already cast 512 different ballots in this poll"),
+    1619: ("no_effect", "another committee took office after this proposal was made"),
+    1620: ("no_effect", "a recount needs a voters' issuer that is not frozen, and has registered its key"),
     1700: ("no_effect", "the merchant has not opened a shop"),
     1701: ("no_effect", "the shop is closed, or its stake is too low"),
     1702: ("no_effect", "the shop does not sell this product or variant"),
@@ -2038,6 +2075,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2303: ("no_effect", "the refund is empty, or exceeds what is left of the payment"),
     2304: ("no_effect", "the bill was cancelled"),
     2305: ("no_effect", "the bill is paid, so it cannot be cancelled"),
+    2306: ("no_effect", "the merchant's account has too little POINT for this refund"),
     2400: ("no_effect", "there is no such contract"),
     2401: ("no_effect", "the code is not a valid contract"),
     2402: ("no_effect", "the contract has no such method"),
@@ -2068,6 +2106,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2703: ("no_effect", "only an appointed reporter posts exchange rates"),
     2704: ("no_effect", "the rates have expired, are older than the reporter's last ones, or are dated in the future"),
     2705: ("no_effect", "the reporter has already posted another rate for this day"),
+    2706: ("no_effect", "the council has retired the currency"),
 }
 
 # The name and the hint of each result code.
@@ -2142,6 +2181,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1016: ("backing_gap", "the gateway adds money, and records it with `wmall reserve top-up`"),
     1017: ("transfer_not_signed", "have the other gateway sign the draft of `wmall reserve transfer`"),
     1018: ("rating_too_low", "`wmall mall rating` shows the rating"),
+    1019: ("not_own_funds", "sign with the gateway's key, or ask the council for `wmall reserve overrule-funds`"),
+    1020: ("unequal_transfer", "check the amounts; `wmall currency show` shows the exchange rates"),
     1100: ("no_rate", "the merchant runs `wmall exchange rate`"),
     1101: ("stale_rate", "`wmall points show` shows the merchant's rate and deposit"),
     1102: ("steep_rate_change", "change the rate in smaller steps, over several days"),
@@ -2149,6 +2190,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1104: ("slippage", "`wmall exchange quote` shows the current result"),
     1105: ("trade_too_small", "trade a larger amount"),
     1106: ("currency_change_too_soon", "post the rate in its present currency, or wait for a day"),
+    1107: ("daily_purchases", "buy less, or wait for the next UTC day; a larger deposit raises the limit"),
     1200: ("no_deposit", "the merchant runs `wmall settlement deposit`"),
     1201: ("empty_deposit", "`wmall points show` shows the merchant's rate and deposit"),
     1202: ("deposit_overdue", "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall"),
@@ -2166,6 +2208,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1307: ("not_committee", "send the transaction from the foundation's account, with the committee's signatures"),
     1308: ("not_chair", "`wmall equity term` names the chair"),
     1309: ("above_chair_limit", "wait for the next UTC day, or have the committee sign the payment"),
+    1310: ("beyond_term", "choose an earlier time; `wmall equity term` shows the end"),
+    1311: ("term_ended", "ask the foundation's present committee for the payment"),
     1400: ("no_reward", "claim again after the period is paid"),
     1401: ("not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"),
     1402: ("wrong_period", "report again, on the period that ended last"),
@@ -2197,6 +2241,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1616: ("too_many_ballots", "propose it again with the built-in vote"),
     1617: ("no_certificate", "ask the issuer that `wmall gov classes` names"),
     1618: ("too_many_consumer_ballots", "cast a ballot that another consumer has cast, such as a single option"),
+    1619: ("rival_elected", "propose the committee again, to replace the one in office"),
+    1620: ("issuer_not_restored", "the council lifts the freeze, and the issuer registers its new key and certifies its voters again"),
     1700: ("no_shop", "the merchant runs `wmall mall open`"),
     1701: ("shop_closed", "the merchant can run `wmall mall open`"),
     1702: ("not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"),
@@ -2254,6 +2300,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2303: ("above_payment", "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount"),
     2304: ("bill_cancelled", "ask the cashier for a new code"),
     2305: ("too_late_to_cancel", "refund the payment instead"),
+    2306: ("shop_lacks_funds", "the merchant adds POINT to its account, or the shop refunds in cash"),
     2400: ("unknown_contract", "`wmall contract ls` lists the contracts"),
     2401: ("invalid_code", "build it as `wmall contract new` does; docs/business/design/contracts.md lists the rules"),
     2402: ("unknown_method", "`wmall contract show` lists its methods"),
@@ -2284,4 +2331,5 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2703: ("not_reporter", "the council appoints reporters with `wmall currency reporters`"),
     2704: ("outdated_report", "post the source's newest rates, and check the clock"),
     2705: ("day_reported", "post the next day's rates; until then the other reporters outweigh a mistake"),
+    2706: ("retired_currency", "use another currency; a gateway passes its reserves on with `wmall reserve transfer`"),
 }

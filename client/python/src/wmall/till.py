@@ -2,7 +2,6 @@
 
 import secrets
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import urlencode
@@ -15,6 +14,7 @@ from .errors import WmallError
 from .generated import BillsBill, BillsPayment, PointsCard, PointsChange, PointsEntry, PointsProgram
 from .keys import Key, MemberSecret
 from .receipts import Executed
+from .sales import _CREDIT, _REDEEMED, SaleMovement, SalesReport, _movements
 
 _GRACE_MS = 30_000
 _MAX_PAGES = 1000
@@ -22,9 +22,15 @@ _MAX_PAGES = 1000
 _CLAIM_BYTES = 700
 _CLAIM_ENTRIES = 6
 _MAX_CLAIM_FEE_IN_AWARD_FEES = 8
-_CREDIT = "credit:"
-# Leaves the reference itself to an award on the same receipt.
-_REDEEMED = "#redeemed"
+# The kind of a `TillEntry` for each kind of movement that has one.
+_ENTRY_KINDS = {
+    "wallet": "paid",
+    "awarded": "awarded",
+    "redeemed": "redeemed",
+    "reversed": "reversed",
+    "restored": "credited",
+    "credited": "credited",
+}
 
 
 @dataclass(frozen=True)
@@ -96,21 +102,9 @@ def _identity(bill: Bill) -> BillsBill:
     return {"merchant": bill.merchant, "reference": bill.reference, "units": bill.units, "in_points": bill.in_points}
 
 
-def _entries(done: Executed, merchant: str) -> Iterator[TillEntry]:
-    action: Any = None if done.result or done.is_repeat else done.action
-    events: list[Any] = done.events
-    match action:
-        case {"bills": {"pay": {"bill": sale}}} | {"points": {"redeem": sale}} if sale["merchant"] == merchant:
-            kind = "redeemed" if sale.get("in_points", True) else "paid"
-            yield TillEntry(kind, sale["reference"], sale["units"], done.time_ms)
-        case {"points": {"record": record}} if record["merchant"] == merchant:
-            outcomes = [event["points"] for event in events if "points" in event]
-            for entry, outcome in zip(record["entries"], outcomes, strict=True):
-                award = "credited" if entry["reference"].startswith(_CREDIT) else "awarded"
-                kind = {"award": award, "redeem": "redeemed"}.get(next(iter(entry["change"])), "reversed")
-                if "recorded" in outcome:
-                    reference = entry["reference"].removesuffix(_REDEEMED)
-                    yield TillEntry(kind, reference, outcome["recorded"]["units"], done.time_ms)
+def _entry(movement: SaleMovement) -> TillEntry:
+    units = movement.bill["units"] if movement.bill and movement.kind == "wallet" else movement.units
+    return TillEntry(_ENTRY_KINDS[movement.kind], movement.reference, units, movement.time_ms)
 
 
 class Till:
@@ -251,10 +245,30 @@ class Till:
         """Takes back points that `sale` has awarded, by default all that remain."""
         return self._record(reference, {"reverse": {"sale": sale, "units": units}})
 
-    def refund_payment(self, bill: Bill, units: int | None = None) -> Executed | None:
-        """Refunds all or `units` of a paid bill, once. Returns None if the bill was refunded before.
+    def refund_bill(self, reference: str, bill: Bill, units: int | None = None) -> Executed:
+        """Refunds `units` of a paid bill, by default all that remain, in what was paid.
 
-        A till cannot spend the merchant's POINT, so the payer gets the shop's points at their current rate.
+        POINT comes from the merchant's account, within this key's daily limit. Each part needs a `reference` of its
+        own. Needs protocol 5, and protocol 6 for a till's POINT.
+        """
+        refund: Any = {"lines": [], "units": units, "restock": False, "reference": reference}
+        return self.chain.execute(self._key, {"mall": {"refund_bill": {"bill": _identity(bill), "refund": refund}}})
+
+    def note_cash(
+        self, reference: str, sale: str, units: int, *, currency: str | None = None, is_refund: bool = False
+    ) -> Executed:
+        """Adds a payment or a refund in cash or by card to the record of `sale`. Needs protocol 6.
+
+        Nothing moves on the ledger. `currency` is the code of a foreign currency.
+        """
+        note: Any = {"merchant": self._merchant, "sale": sale, "currency": currency, "units": units}
+        note |= {"is_refund": is_refund, "reference": reference}
+        return self.chain.execute(self._key, {"mall": {"note_cash": note}})
+
+    def refund_payment(self, bill: Bill, units: int | None = None) -> Executed | None:
+        """Refunds all or `units` of a paid bill, once, as the shop's points at their current rate.
+
+        Returns None if the bill was refunded before. Deprecated: from protocol 6 on, `refund_bill` returns what was paid.
         """
         units = bill.units if units is None else units
         payment = self.payment(replace(bill, merchant=self._merchant))
@@ -273,20 +287,25 @@ class Till:
             units = int(units * 10 ** (self.program["decimals"] + 4) // posted["price"])
         return self.award(reference, units, account=payment["payer"])
 
-    def close_day(self, since_ms: int) -> TillReport:
-        """Sums what has become final after `since_ms`, as one validator reports it. Keep `until_ms` for the next day."""
-        entries: list[TillEntry] = []
+    def read_sales(self, since_ms: int) -> SalesReport:
+        """Reads what has become final after `since_ms`, as one validator reports it. Keep `until_ms` for the next day."""
+        movements: list[SaleMovement] = []
         until_ms = since_ms
         before = None
         for _ in range(_MAX_PAGES):
             page = self.chain.activity(self._merchant, before)
             recent = [done for done in page.entries if done.time_ms > since_ms]
             until_ms = max([until_ms, *(done.time_ms for done in recent)])
-            entries += [entry for done in recent for entry in _entries(done, self._merchant)]
+            movements += [one for done in recent for one in _movements(done, self._merchant)]
             is_complete = len(recent) < len(page.entries) or (not page.next and page.first_indexed <= 1)
             if is_complete or not page.next:
                 break
             before = page.next
-        kinds = ("paid", "awarded", "redeemed", "reversed", "credited")
-        totals = {kind: sum(entry.units for entry in entries if entry.kind == kind) for kind in kinds}
-        return TillReport(totals, entries, until_ms, is_complete)
+        return SalesReport(movements, until_ms, is_complete)
+
+    def close_day(self, since_ms: int) -> TillReport:
+        """Deprecated: `read_sales` also has cash, refunds in POINT and the net takings."""
+        report = self.read_sales(since_ms)
+        entries = [_entry(one) for one in report.movements if one.kind in _ENTRY_KINDS]
+        totals = {kind: sum(entry.units for entry in entries if entry.kind == kind) for kind in _ENTRY_KINDS.values()}
+        return TillReport(totals, entries, report.until_ms, report.is_complete)

@@ -70,7 +70,7 @@ pub(crate) fn backlog_findings(
                     unreachable_backing.join(", ")
                 )
             }),
-            "see `wmall reserve show`; resume each gateway, or have it return the money",
+            "see `wmall reserve show`; resume each gateway, renew its exchange rate, or have it return the money",
         ),
         (
             (!expiring_rates.is_empty()).then(|| expiring_rates.join("; ")),

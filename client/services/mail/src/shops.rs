@@ -13,7 +13,7 @@ use crate::service::MailService;
 
 const MAX_DAILY_APPLICATIONS: u32 = 50;
 const APPLICATION_LIFETIME_MS: u64 = 30 * DAY_MS;
-const MAX_CONTACT_BYTES: usize = 128;
+const MAX_CONTACT_CHARACTERS: usize = 128;
 const MAX_DAILY_UPLOADS_PER_SHOP: u32 = 500;
 
 /// A shop's request to be admitted as a merchant.
@@ -46,11 +46,12 @@ fn applications_object_name() -> String {
 impl MailService {
     /// Stores an application durably, in place of an earlier one of the same account.
     pub async fn apply(&self, account: AccountId, name: &str, contact: &str) -> Result<()> {
-        let fits =
-            |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
-        if !fits(name, MAX_MEMBER_NAME) || !fits(contact, MAX_CONTACT_BYTES) {
+        let fits = |text: &str, max| {
+            (1..=max).contains(&text.chars().count()) && !text.contains(char::is_control)
+        };
+        if !fits(name, MAX_MEMBER_NAME) || !fits(contact, MAX_CONTACT_CHARACTERS) {
             return Err(invalid_input_error(
-                "a name has 1 to 64 bytes and a contact 1 to 128, each on one line",
+                "a name has 1 to 64 characters and a contact 1 to 128, each on one line",
             ));
         }
 

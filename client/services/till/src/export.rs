@@ -1,14 +1,10 @@
-//! Checks a whole till export, and then sends it to the ledger in batches.
+//! Reads and checks a whole till export.
 
 use std::collections::BTreeSet;
 use std::io::Read;
 
-use wmall_chain_runtime::points::ENTRY_CONFLICT;
-use wmall_chain_runtime::{explain, result_code};
-use wmall_client::{RecordError, Recording};
-
 use crate::amount::{DecimalMark, Per, format_amount};
-use crate::error::{BadRow, BadRows, TillError, invalid_line_error, quoted, quoted_excerpt};
+use crate::error::{TillError, invalid_line_error, quoted, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS, Totals};
 use crate::language::tr;
 use crate::notation::AmountNotation;
@@ -22,7 +18,7 @@ use crate::rows::{
 use crate::sale::{ParsedSale, Refund, SaleStatus, parse_id, parse_reference};
 use crate::sale_cells::SaleCells;
 use crate::text::FileOptions;
-use crate::till::{self, DAILY_LIMIT_CODE, Till, with_retries};
+use crate::till;
 
 /// Indexes into `COLUMN_ROLES`.
 const STATUS_COLUMN: usize = 3;
@@ -31,8 +27,6 @@ const SALE_COLUMN: usize = 6;
 const DIRECTION_COLUMN: usize = 8;
 
 const MAX_ROWS: u64 = 10_000_000;
-/// The import stops once this many sales of one batch exceed the daily limit.
-const MAX_DAILY_LIMIT_REJECTIONS: usize = 100;
 const REFUND_WITHOUT_SALE_WARNING: &str = "some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales";
 const BAD_ROW_HINT: &str = "correct the row; docs/business/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str = "choose the till with --profile, or name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
@@ -141,7 +135,7 @@ type RowAwaitingDecimalMark = (SaleRow, [[i128; 2]; 2]);
 pub struct Export {
     /// The sales in file order, except that refunds of a specific sale come last. An export may
     /// list its newest row first, and a sale must be recorded before its refund.
-    sales: TempFileList<SaleAtLine>,
+    pub(crate) sales: TempFileList<SaleAtLine>,
     /// What the export contains.
     pub totals: Totals,
     /// The file's encoding, preview, warnings and bad rows.
@@ -563,115 +557,5 @@ impl Export {
         }
 
         Ok(serde_json::json!(batches))
-    }
-
-    /// Like [`Self::record`], but fails at the end if the ledger has rejected a sale.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::record`], or [`TillError::Conflict`].
-    pub async fn send(
-        &mut self,
-        till: &Till,
-        progress: impl Fn(Recording),
-    ) -> Result<Recording, TillError> {
-        let (recording, rejected) = self.record(till, progress).await?;
-        rejected.check().map(|()| recording)
-    }
-
-    /// Records the sales, and waits until all are final. Returns the totals and the rows that the
-    /// ledger has rejected. `progress` is called with the running totals after each batch.
-    ///
-    /// # Errors
-    ///
-    /// [`TillError::Invalid`] if the file has a bad row. [`TillError::Ledger`] if the ledger stops
-    /// accepting sales; importing the same file again skips the sales that are already recorded.
-    pub async fn record(
-        &mut self,
-        till: &Till,
-        progress: impl Fn(Recording),
-    ) -> Result<(Recording, BadRows), TillError> {
-        self.findings.bad_rows.check()?;
-
-        let mut pending = self
-            .sales
-            .read()?
-            .map(|placed| placed.map(|(line, _, sale)| (line, till.hash_member(sale))))
-            .peekable();
-        let mut recording = Recording::default();
-        let mut rejected = BadRows::default();
-
-        loop {
-            let mut lines = Vec::new();
-            let mut sales = Vec::new();
-            while let Some(next) = pending.next_if(|next| {
-                next.as_ref()
-                    .map_or(true, |(_, sale)| till::fits_in_batch(&sales, sale))
-            }) {
-                let (line, sale) = next?;
-                lines.push(line);
-                sales.push(sale);
-            }
-            let Some(&line) = lines.first() else {
-                return Ok((recording, rejected));
-            };
-
-            let batch = with_retries(|| till.record_sales(&sales))
-                .await
-                .map_err(|source| TillError::Ledger { line, source })?;
-            if batch
-                .rejected
-                .iter()
-                .filter(|(_, code)| *code == DAILY_LIMIT_CODE)
-                .count()
-                >= MAX_DAILY_LIMIT_REJECTIONS
-            {
-                let source = RecordError::Rejected {
-                    code: DAILY_LIMIT_CODE,
-                    reason: explain(DAILY_LIMIT_CODE),
-                };
-                return Err(TillError::Ledger {
-                    line: rejected
-                        .rows
-                        .first()
-                        .map_or(lines[batch.rejected[0].0], |row| row.line),
-                    source,
-                });
-            }
-
-            for index in batch.unmatched {
-                self.findings.warn(tr!("line {}: the refund changes nothing, because its sale has no points on the ledger", lines[index]));
-            }
-            for index in batch.skipped {
-                self.findings.warn(tr!(
-                    "line {}: {}",
-                    lines[index],
-                    till::REFUND_SKIPPED_MESSAGE
-                ));
-            }
-
-            for (index, code) in batch.rejected {
-                let reference = sales[index].reference.clone();
-                let hint = match code {
-                    ENTRY_CONFLICT => {
-                        "use the --per and --columns of the first import, or give the row a new reference"
-                    }
-                    till::REFUND_EXCEEDS_SALE_CODE => {
-                        "check the amount, and the earlier refunds of this sale"
-                    }
-                    _ => result_code(code).hint,
-                };
-                rejected.push(BadRow {
-                    line: lines[index],
-                    reason: till::rejection_reason(&reference, code),
-                    hint,
-                    result: Some(code),
-                    reference,
-                });
-            }
-
-            till::add_entry_counts(&mut recording, batch.entries);
-            progress(recording);
-        }
     }
 }

@@ -5,10 +5,12 @@ use serde::Serialize;
 use wmall_ledger::json::Decimal;
 
 use crate::error::BadRows;
+use crate::language::tr;
 use crate::sale::{Refund, Sale};
 
 /// Number of rows that a preview shows.
 pub(crate) const PREVIEW_ROWS: usize = 10;
+const MAX_WARNINGS: usize = 20;
 
 /// Counts and sums over the rows of a till export. Amounts of points are in whole points, not in
 /// the ledger's base units.
@@ -69,11 +71,17 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Adds a warning, unless it is a duplicate or there are already 20 warnings.
+    /// Adds a warning, unless it is a duplicate. One line stands for all warnings beyond the limit.
     pub(crate) fn warn(&mut self, warning: String) {
         let warning = crate::language::translate(&warning).to_owned();
-        if self.warnings.len() < 20 && !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
+        if self.warnings.contains(&warning) {
+            return;
+        }
+
+        match self.warnings.len() {
+            ..MAX_WARNINGS => self.warnings.push(warning),
+            MAX_WARNINGS => self.warnings.push(tr!("further warnings are not shown")),
+            _ => {}
         }
     }
 }

@@ -23,6 +23,7 @@ mod profile;
 mod queue;
 mod rates;
 mod receipts;
+mod recording;
 mod repeats;
 mod report;
 mod rows;

@@ -8,6 +8,7 @@ use wmall_chain_runtime::points::{
     Change, Customer, Entry, MAX_ENTRIES, MemberId, Program, Recorded,
 };
 use wmall_client::{ChainClient, ChainError};
+use wmall_ledger::json::Decimal;
 
 use crate::sale::{Refund, Sale};
 
@@ -27,6 +28,39 @@ pub struct DeviceBatch {
     sales: Vec<Sale<MemberIds>>,
     /// Whether the ledger has rejected the first plan with `entry_conflict`.
     after_conflict: bool,
+    /// Whether to return each sale's [`SaleEffect`] instead of its entries.
+    #[serde(default)]
+    is_check: bool,
+}
+
+/// What recording a sale would do.
+#[derive(serde::Serialize)]
+pub(crate) struct SaleEffect {
+    /// The most units of points that it would count against a daily limit.
+    #[serde(with = "Decimal")]
+    pub(crate) units: u64,
+    /// Whether the ledger has another entry under one of its references.
+    is_conflict: bool,
+}
+
+fn units_of(change: &Change) -> u64 {
+    match change {
+        Change::Award { units, .. } | Change::Deduct { units, .. } => *units,
+        Change::Reverse { units, .. } => units.unwrap_or(0),
+        _ => 0,
+    }
+}
+
+/// Whether `entry` repeats `first`. The member's id may differ, because the merchant may have replaced
+/// its secret since. Only the ledger can tell.
+fn may_repeat(entry: &Entry, first: &Recorded) -> bool {
+    let mut entry = entry.clone();
+    match (&mut entry.change, first.customer) {
+        (Change::Award { customer, .. }, earlier @ Customer::Member(_)) => *customer = earlier,
+        (Change::Deduct { member, .. }, Customer::Member(earlier)) => *member = earlier,
+        _ => {}
+    }
+    entry.content() == first.content
 }
 
 /// Returns `reference#suffix`, the reference for an additional entry about a sale. `reference` is
@@ -74,7 +108,7 @@ impl<'a> SalePlanner<'a> {
         Self { chain, program }
     }
 
-    fn points_to_base_units(&self, points: u64) -> u64 {
+    pub(crate) fn points_to_base_units(&self, points: u64) -> u64 {
         points.saturating_mul(10u64.saturating_pow(self.program.decimals.into()))
     }
 
@@ -216,10 +250,56 @@ impl<'a> SalePlanner<'a> {
         Ok((entry != *rejected).then(|| vec![entry]))
     }
 
+    async fn effect_of_entries(&self, entries: &[Entry]) -> Result<SaleEffect, ChainError> {
+        let mut effect = SaleEffect {
+            units: 0,
+            is_conflict: false,
+        };
+
+        for entry in entries {
+            match self.recorded_entry(&entry.reference).await? {
+                Some(first) => effect.is_conflict |= !may_repeat(entry, &first),
+                None => effect.units = effect.units.saturating_add(units_of(&entry.change)),
+            }
+        }
+        Ok(effect)
+    }
+
+    async fn effect_of_sale(&self, sale: &Sale<MemberIds>) -> Result<SaleEffect, ChainError> {
+        let entries = self.plan_entries(sale).await?.unwrap_or_default();
+        let mut effect = self.effect_of_entries(&entries).await?;
+
+        if effect.is_conflict
+            && let Some(second) = self.resolve_conflict(sale, &entries).await?
+        {
+            effect = self.effect_of_entries(&second).await?;
+        }
+        // A refund without a member takes points back once its sale, earlier in the file, is recorded.
+        if sale.member.is_none() && entries.is_empty() {
+            effect.units = self.points_to_base_units(sale.points.unsigned_abs());
+        }
+        Ok(effect)
+    }
+
+    /// Returns what each sale would do. Nothing is recorded.
+    pub(crate) async fn check_batch(
+        &self,
+        sales: &[Sale<MemberIds>],
+    ) -> Result<Vec<SaleEffect>, ChainError> {
+        let effects = Vec::from_iter(sales.iter().map(|sale| self.effect_of_sale(sale)));
+        stream::iter(effects)
+            .buffered(CONCURRENT_READS)
+            .try_collect()
+            .await
+    }
+
     /// Returns the encoded entries of each sale. Null stands for a skipped refund, or for a conflict
     /// that cannot be resolved.
     pub async fn plan_for_device(&self, batch: &DeviceBatch) -> Result<Value, ChainError> {
         let sales = &batch.sales[..batch.sales.len().min(MAX_ENTRIES)];
+        if batch.is_check {
+            return Ok(json!(self.check_batch(sales).await?));
+        }
 
         let mut encoded = Vec::new();
         for (sale, plan) in sales.iter().zip(self.plan_batch(sales).await?) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wmall_chain_api::{KeyFile, MemberIds, MemberSecret};
-use wmall_chain_runtime::points::{Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, Program};
+use wmall_chain_runtime::points::{ENTRY_CONFLICT, Entry, MAX_ENTRIES, Program};
 use wmall_chain_runtime::{Code, explain};
 use wmall_client::{ChainClient, ChainError, RecordError, Recording};
 
@@ -125,62 +125,11 @@ impl Till {
         }
     }
 
-    /// Merges each card under a typed spelling into the card of the canonical one. The ledger redirects
-    /// the old id, so older tills follow. Only the merchant's own key can move cards.
-    async fn merge_respelled_cards(&self, sales: &[Sale<MemberIds>]) -> Result<(), RecordError> {
-        let Program {
-            merchant,
-            asset,
-            fingerprint,
-            ..
-        } = self.program;
-        if self.key.account() != merchant {
-            return Ok(());
-        }
-
-        for ids in sales.iter().filter_map(|sale| sale.member) {
-            let MemberIds::Respelled { typed, canonical } = ids else {
-                continue;
-            };
-            let card = self.chain.card(asset, &Customer::Member(typed)).await?;
-            if card.debt == 0 && self.chain.card_id(asset, ids).await? != typed {
-                continue;
-            }
-
-            // Two cards with linked wallets stay apart, because a merge keeps only one link. The action also
-            // sets the fingerprint, which must not undo a rotation since this till started.
-            let is_linked = card.account.is_some()
-                && self
-                    .chain
-                    .card(asset, &Customer::Member(canonical))
-                    .await?
-                    .account
-                    .is_some();
-            if is_linked
-                || self.chain.protocol().await? < 4
-                || self.chain.points(&merchant).await?.fingerprint != fingerprint
-            {
-                continue;
-            }
-
-            // If the ledger rejects the merge, sales keep going to the typed spelling's card.
-            let merge = wmall_chain_runtime::points::Act::Rekey {
-                fingerprint,
-                moves: vec![(typed, canonical)],
-            };
-            self.chain.act(&self.key, merge.body()).await?;
-        }
-
-        Ok(())
-    }
-
     /// Records one batch of sales, which must have been assembled with [`fits_in_batch`].
     pub(crate) async fn record_sales(
         &self,
         sales: &[Sale<MemberIds>],
     ) -> Result<BatchOutcome, RecordError> {
-        self.merge_respelled_cards(sales).await?;
-
         let planner = SalePlanner::new(&self.chain, self.program);
         let plans = planner.plan_batch(sales).await?;
         let skipped = (0..plans.len())

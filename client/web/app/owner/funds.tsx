@@ -88,9 +88,7 @@ export function TransferForm({ to, onDone }: Done & { to: string }): VNode {
         name="to"
         label={t("Address")}
         value={to}
-        hint={t(
-          "A key pays network fees, and refunds of completed orders, from its own account. Keep little there: it is lost with the device.",
-        )}
+        hint={t("A key pays network fees from its own account. Keep little there: it is lost with the device.")}
       />
       <Field name="asset" label={t("Take from")} options={holdings.map(({ asset, name }) => [String(asset), name])} />
       <Field name="amount" kind="amount" label={t("Amount")} />

@@ -15,7 +15,7 @@ import { Notice, POINT_DECIMALS, editable, inCurrency, t, typedAmount, typedOrZe
 import { ActionForm, post, queryPrices } from "./shared.js";
 
 const PHOTO_PIXELS = 1280;
-const SHORT_TEXT_HINT = t("Up to 32 letters, or 10 Chinese characters.");
+const SHORT_TEXT_HINT = t("Up to 32 characters.");
 
 /** A variant, with its price and stock as the form first shows them. */
 interface ShownVariant {
@@ -162,7 +162,7 @@ function ProductForm({ draft, currency }: { draft: Draft; currency?: Currency })
           name="name"
           label={t("Name")}
           value={draft.details.name}
-          hint={t("Up to 128 letters, or 42 Chinese characters.")}
+          hint={t("Up to 128 characters.")}
         />
         <Field name="category" label={t("Category")} value={draft.details.category} hint={SHORT_TEXT_HINT} />
         {variants.map(({ sku, name, price, stock }, index) => (

@@ -81,7 +81,7 @@ function CreatePointsForm({ onDone }: { onDone: () => void }): VNode {
   });
   return (
     <ActionForm button={t("Create the points")} action={create} onDone={onDone}>
-      <Field name="name" label={t("The name of your points")} hint={t("Up to 32 letters, or 10 Chinese characters.")} />
+      <Field name="name" label={t("The name of your points")} hint={t("Up to 32 characters.")} />
       <Field name="symbol" label={t("Symbol")} hint={t("A few capital letters, such as TEA.")} />
     </ActionForm>
   );

@@ -23,6 +23,18 @@ interface PlannedSale {
   entries: PointsEntry[] | null;
 }
 
+/** What a whole file would do to the ledger. */
+export interface FileCheck {
+  /** The units of points that its new entries would move. */
+  units: bigint;
+  /** The references that the ledger has with other contents. */
+  conflicts: string[];
+  /** The start of the file that stays within the budget, in batches. */
+  fitting: FileSale[][];
+  /** The number of new sales beyond the budget. */
+  beyond: number;
+}
+
 export class Recording {
   recorded = 0;
   repeated = 0;
@@ -38,13 +50,33 @@ export class Recording {
     return typed === canonical ? typed : { typed, canonical };
   }
 
-  private async plan(batch: FileSale[], after_conflict: boolean): Promise<PlannedSale[]> {
+  private request<T>(batch: FileSale[], options: { after_conflict: boolean; is_check?: boolean }): Promise<T[]> {
     const sales = batch.map((sale) => ({ ...sale, member: sale.member && this.memberIds(sale.member) }));
-    const plans = await post<(string | null)[]>(
-      this.session,
-      `shops/${this.session.account}/entries`,
-      JSON.stringify({ sales, after_conflict }),
-    );
+    return post(this.session, `shops/${this.session.account}/entries`, JSON.stringify({ sales, ...options }));
+  }
+
+  /** Checks all batches without recording anything. `budget` is in units of points, or null for no limit. */
+  async check(batches: FileSale[][], budget: bigint | null): Promise<FileCheck> {
+    const found: FileCheck = { units: 0n, conflicts: [], fitting: [], beyond: 0 };
+    for (const batch of batches) {
+      const effects = await this.request<{ units: string; is_conflict: boolean }>(batch, { after_conflict: false, is_check: true });
+
+      const fitting = batch.filter((sale, index) => {
+        const units = BigInt(effects[index].units);
+        if (effects[index].is_conflict) found.conflicts.push(sale.reference);
+        found.units += units;
+
+        const fits = budget === null || found.units <= budget;
+        if (!fits && units > 0n) found.beyond++;
+        return fits;
+      });
+      if (fitting.length > 0) found.fitting.push(fitting);
+    }
+    return found;
+  }
+
+  private async plan(batch: FileSale[], after_conflict: boolean): Promise<PlannedSale[]> {
+    const plans = await this.request<string | null>(batch, { after_conflict });
 
     return plans.map((plan, index) => ({
       sale: batch[index],
@@ -86,6 +118,8 @@ export class Recording {
     for (const { sale, entries } of planned) {
       if (!entries)
         this.problems.push([sale.reference, t("This refund is skipped, because its sale was recorded with a refunded total.")]);
+      else if (entries.length === 0 && !sale.member)
+        this.problems.push([sale.reference, t("This refund changes nothing, because its sale has no points here.")]);
     }
 
     await this.send(planned);

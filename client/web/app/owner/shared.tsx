@@ -22,7 +22,7 @@ export interface Staff {
   daily_limit: string;
 }
 
-export async function staffOf(session: Session, merchant: string, query: "managers" | "all_staff"): Promise<Staff[]> {
+export async function staffOf(session: Session, merchant: string, query: "managers" | "all_staff" | "refund_limits"): Promise<Staff[]> {
   const all = (await session.chain.queryIfKnown("members", { [query]: merchant })) as Staff[] | null;
   return (all ?? []).map((staff) => ({ ...staff, account: addressOf(staff.account) }));
 }

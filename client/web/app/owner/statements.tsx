@@ -3,9 +3,11 @@
 import type { VNode } from "preact";
 import type { SettlementLineKind } from "wmall/generated";
 import type { Session } from "../session.js";
+import { PeriodTotals, readPeriod } from "../till/day.js";
 import { useShop } from "../till/shop.js";
+import { pointsAmount } from "../till/takings.js";
 import { Await, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
-import { Notice, money, number, t, time } from "../words.js";
+import { Notice, roundedMoney, t, time } from "../words.js";
 
 const LINES: Record<SettlementLineKind, [sign: string, label: string]> = {
   points_sold: ["−", t("Points that customers spent or sold")],
@@ -65,6 +67,12 @@ async function readStatement(session: Session, wanted: number): Promise<Statemen
   return { period, required, latest: open.number, points: await query(liability) };
 }
 
+function TillSales({ period: { from_ms, until_ms }, isOpen }: { period: Period; isOpen: boolean }): VNode {
+  const shop = useShop();
+  const sales = useLoad(() => readPeriod(shop, from_ms, isOpen ? Infinity : until_ms), [from_ms]);
+  return <Await of={sales}>{(read) => <PeriodTotals {...read} />}</Await>;
+}
+
 export function Statements({ params }: { params: Values }): VNode {
   const session = useSession();
   const shop = useShop();
@@ -86,16 +94,17 @@ export function Statements({ params }: { params: Values }): VNode {
             <small>
               {shop.points.name} · {time(period.from_ms, zone)} – {time(period.until_ms, zone)}
             </small>
+            <TillSales period={period} isOpen={period.number === latest} />
             <h2>{t("Deposit")}</h2>
             <div class="card list">
-              <Row title={t("At the start")}>{money(BigInt(period.opening))}</Row>
+              <Row title={t("At the start")}>{roundedMoney(BigInt(period.opening))}</Row>
               {period.lines.map(({ kind, count, units }) => (
                 <Row title={LINES[kind][1]} note={`× ${count}`}>
-                  {LINES[kind][0] + money(BigInt(units))}
+                  {LINES[kind][0] + roundedMoney(BigInt(units))}
                 </Row>
               ))}
-              <Row title={t("Balance")} note={period.number === latest ? t("Required: {0}", money(BigInt(required))) : undefined}>
-                <strong>{money(BigInt(period.closing))}</strong>
+              <Row title={t("Balance")} note={period.number === latest ? t("Required: {0}", roundedMoney(BigInt(required))) : undefined}>
+                <strong>{roundedMoney(BigInt(period.closing))}</strong>
               </Row>
             </div>
             {points && (
@@ -103,7 +112,7 @@ export function Statements({ params }: { params: Values }): VNode {
                 <h2>{t("Points")}</h2>
                 <div class="card list">
                   {Object.entries(POINT_FIGURES).map(([figure, label]) => (
-                    <Row title={label}>{number(BigInt(points[figure]), shop.points.decimals)}</Row>
+                    <Row title={label}>{pointsAmount(shop, BigInt(points[figure]))}</Row>
                   ))}
                 </div>
               </>

@@ -4,13 +4,13 @@ import type { VNode } from "preact";
 import { DAY_MS, midnightMinute } from "../days.js";
 import type { Session } from "../session.js";
 import { load, names } from "../storage.js";
-import { Takings } from "../till/day.js";
+import { DayTakings } from "../till/day.js";
 import { useShop, type Shop } from "../till/shop.js";
 import { Await, Page, Row, useLoad, useSession, type Values } from "../ui.js";
 import { PAGE } from "../wallet/orders.js";
 import { money, t, time } from "../words.js";
 import { postedPrices } from "./points.js";
-import type { Unconfirmed } from "./shared.js";
+import { staffOf, type Unconfirmed } from "./shared.js";
 
 const RENEW_RATE_WITHIN_MS = 14 * DAY_MS;
 const MAX_ORDER_PAGES = 200;
@@ -35,8 +35,10 @@ async function ordersSince(session: Session, fromMs: number, only_open: boolean)
   return all;
 }
 
-async function reminders(session: Session, { settings }: Shop): Promise<VNode[]> {
-  const [prices, deposit, open] = await Promise.all([
+async function reminders(session: Session, { settings, hasStaffRefunds }: Shop): Promise<VNode[]> {
+  const [staff, refundLimits, prices, deposit, open] = await Promise.all([
+    staffOf(session, session.account, "all_staff"),
+    staffOf(session, session.account, "refund_limits"),
     postedPrices(session, session.account),
     session.query<{ cover_by_ms: number | null } | null>("settlement", { deposit: session.account }),
     ordersSince(session, 0, true),
@@ -65,6 +67,8 @@ async function reminders(session: Session, { settings }: Shop): Promise<VNode[]>
   if (settings.amount_per_point === 0n) rows.push(<Row href="#points" title={t("Set the earning rule")} />);
   else if (settings.day_start_minute !== midnightMinute(session.chain.now(), settings.time_zone))
     rows.push(<Row href="#points" title={t("Save the rule")} note={t("The clocks have changed, so daily limits do not end at midnight.")} />);
+  if (hasStaffRefunds && staff.filter(({ right }) => right === "till").length > refundLimits.length)
+    rows.push(<Row href="#tills" title={t("Set the tills' limit for refunds")} note={t("A till without one cannot refund a wallet's payment.")} />);
   if (waiting > 0) rows.push(<Row href="#orders" title={t("Orders that wait for you: {0}", waiting)} />);
   return rows;
 }
@@ -104,7 +108,7 @@ export function Today({ params }: { params: Values }): VNode {
   return (
     <Page title={shop.points.name}>
       {rows.length > 0 && <div class="card list attention">{rows}</div>}
-      <Takings day={params.day}>{(fromMs, untilMs) => <OnlineTakings fromMs={fromMs} untilMs={untilMs} />}</Takings>
+      <DayTakings day={params.day}>{(fromMs, untilMs) => <OnlineTakings fromMs={fromMs} untilMs={untilMs} />}</DayTakings>
     </Page>
   );
 }

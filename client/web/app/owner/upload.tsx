@@ -4,9 +4,10 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { MemberSecret } from "wmall";
 import { LoadSecret, useShop } from "../till/shop.js";
+import { pointsAmount } from "../till/takings.js";
 import { Details, Field, FileField, Form, Outcome, Page, Row, useSession, type Values } from "../ui.js";
 import { Notice, POINT_DECIMALS, editable, number, t, typedAmount } from "../words.js";
-import { Recording, type FileSale } from "./recording.js";
+import { Recording, type FileCheck, type FileSale } from "./recording.js";
 import { post } from "./shared.js";
 
 const SHOWN_SALES = 5;
@@ -21,16 +22,39 @@ const PROFILES: [string, string][] = [
 ];
 
 interface ReadFile {
-  totals: Record<"rows" | "without_member" | "members", number> & Record<"points_awarded" | "points_reversed", string>;
+  totals: Record<"rows" | "without_member" | "duplicates" | "without_points" | "members", number> &
+    Record<"points_awarded" | "points_reversed", string>;
+  not_paid: number;
   problems: string[];
   warnings: string[];
   batches: FileSale[][];
 }
 
-function Review({ file: { totals, warnings, batches }, secret }: { file: ReadFile; secret: MemberSecret }): VNode {
+interface CheckedFile extends ReadFile {
+  check: FileCheck;
+  /** The units of points that this device may move today, beside its tills' share. */
+  budget: bigint | null;
+}
+
+/** Accounts for each row that records nothing. */
+function SkippedRows({ file: { totals, not_paid } }: { file: ReadFile }): VNode {
+  const reasons: [string, number][] = [
+    [t("Skipped: without a member"), totals.without_member],
+    [t("Skipped: void or unpaid"), not_paid],
+    [t("Skipped: repeated rows"), totals.duplicates],
+    [t("Skipped: less than one point"), totals.without_points],
+  ];
+  return <>{reasons.map(([title, count]) => count > 0 && <Row title={title}>{String(count)}</Row>)}</>;
+}
+
+function Review({ file, secret }: { file: CheckedFile; secret: MemberSecret }): VNode {
   const session = useSession();
+  const shop = useShop();
+  const { totals, warnings, check, budget } = file;
+  const batches = check.fitting;
   const [sent, setSent] = useState(0);
   const [done, setDone] = useState<Recording>();
+  const rest = check.beyond > 0 && t("Sales left for another day: {0}. Upload the file again then.", check.beyond);
 
   const record = async (): Promise<void> => {
     const recording = new Recording(session, secret);
@@ -50,6 +74,7 @@ function Review({ file: { totals, warnings, batches }, secret }: { file: ReadFil
           title={problems.length ? t("Sales that were not recorded: {0}", problems.length) : t("Done")}
         >
           <p>{t("New entries: {0}. Already recorded: {1}.", recorded, repeated)}</p>
+          {rest && <p>{rest}</p>}
         </Outcome>
         {problems.slice(0, SHOWN_PROBLEMS).map(([reference, reason]) => (
           <Row title={reference} note={reason} />
@@ -59,26 +84,41 @@ function Review({ file: { totals, warnings, batches }, secret }: { file: ReadFil
   }
 
   return (
-    <Form button={t("Record these sales")} submit={record}>
+    <Form button={rest ? t("Record the sales that fit") : t("Record these sales")} submit={record}>
       <div class="card list">
-        <Row title={t("Rows in the file")} note={t("Without a member: {0}", totals.without_member)}>
-          {String(totals.rows)}
-        </Row>
+        <Row title={t("Rows in the file")}>{String(totals.rows)}</Row>
+        <SkippedRows file={file} />
         <Row title={t("Customers")}>{String(totals.members)}</Row>
         <Row title={t("Points awarded")}>
-          <strong>{number(BigInt(totals.points_awarded), 0)}</strong>
+          <strong>{t("{0} points", number(BigInt(totals.points_awarded), 0))}</strong>
         </Row>
         <Row title={t("Points taken back")}>
-          <strong>{number(BigInt(totals.points_reversed), 0)}</strong>
+          <strong>{t("{0} points", number(BigInt(totals.points_reversed), 0))}</strong>
         </Row>
+        <Row title={t("Not recorded yet")}>{pointsAmount(shop, check.units)}</Row>
+        {budget !== null && <Row title={t("Left for uploads today")}>{pointsAmount(shop, budget)}</Row>}
       </div>
+      {rest && (
+        <p class="card attention">
+          {t("The file exceeds today's limit, of which your tills keep their share. The main key can raise the limit.")} {rest}
+        </p>
+      )}
+      {check.conflicts.length > 0 && (
+        <p class="card attention">
+          {t(
+            "Receipts that were recorded before with other points: {0}, such as {1}. They stay as they are.",
+            check.conflicts.length,
+            check.conflicts.slice(0, SHOWN_SALES).join(", "),
+          )}
+        </p>
+      )}
       {warnings.map((warning) => (
         <p class="card attention">{warning}</p>
       ))}
       <Details title={t("The first sales")}>
-        {batches[0]?.slice(0, SHOWN_SALES).map(({ reference, member, points }) => (
+        {file.batches[0]?.slice(0, SHOWN_SALES).map(({ reference, member, points }) => (
           <Row title={reference} note={member ?? ""}>
-            {String(points)}
+            {t("{0} points", points)}
           </Row>
         ))}
       </Details>
@@ -90,15 +130,18 @@ function Review({ file: { totals, warnings, batches }, secret }: { file: ReadFil
 
 export function Upload(): VNode {
   const session = useSession();
-  const { settings, secret } = useShop();
+  const { till, settings, secret } = useShop();
   const [files, setFiles] = useState<File[]>([]);
-  const [read, setRead] = useState<ReadFile>();
+  const [read, setRead] = useState<CheckedFile>();
 
   const check = async (values: Values): Promise<void> => {
     const query = new URLSearchParams({ ...values, file: "", per: editable(typedAmount(values.per, POINT_DECIMALS)) });
     const found = await post<ReadFile>(session, `shops/${session.account}/sales?${query}`, files[0]);
     if (found.problems.length > 0) throw new Notice(found.problems.join("\n"));
-    setRead(found);
+    if (!secret) return;
+
+    const budget = (await till.limitsLeft())?.sparePoints ?? null;
+    setRead({ ...found, budget, check: await new Recording(session, secret).check(found.batches, budget) });
   };
 
   return (

@@ -8,6 +8,7 @@ import { Await, Code, Copy, Page, Router, useLoad, useSession, type Screens, typ
 import { t } from "../words.js";
 import { Award } from "./award.js";
 import { keptBills, watchBills } from "./bills.js";
+import { sendQueuedCash } from "./cash.js";
 import { BillScreen, Charge } from "./charge.js";
 import { Day } from "./day.js";
 import { Members } from "./members.js";
@@ -42,6 +43,7 @@ function Approval({ onChoice }: { onChoice: () => void }): VNode {
     const previous = load<string>("merchant");
     if (!previous || addressOf(previous) !== merchant) {
       save("days", null);
+      save("shift", null);
       save("shop", null);
       save("opened", session.chain.now());
     }
@@ -79,7 +81,7 @@ export function TillApp(): VNode {
     if (!till) return;
 
     watchBills(till);
-    const timer = setInterval(() => sendQueuedAwards(till), 3000);
+    const timer = setInterval(() => [sendQueuedAwards, sendQueuedCash].forEach((send) => send(till)), 3000);
     return () => clearInterval(timer);
   }, [till]);
 

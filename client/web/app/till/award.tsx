@@ -4,15 +4,17 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { codeLink } from "wmall";
 import { sleep } from "wmall/rpc";
-import { receiptOf } from "wmall/takings";
+import { receiptOf } from "wmall/sales";
 import { AddressField } from "../scanner.js";
 import { addressOf, quantity, typedAddress } from "../session.js";
 import { load, save } from "../storage.js";
 import { Code, Field, Form, Outcome, Page, Row, useEvent, useSession, type Ask, type Values } from "../ui.js";
-import { Notice, POINT_DECIMALS, editable, isConnectionError, t, typedAmount } from "../words.js";
+import { Notice, POINT_DECIMALS, editable, inCurrency, isConnectionError, t, typedAmount, typedOrZero } from "../words.js";
+import { enqueueCash } from "./cash.js";
 import { Keypad } from "./keypad.js";
+import { PointsLeft } from "./limits.js";
 import { enqueue, queueName, queuedAwards, type QueuedAward } from "./queue.js";
-import { rememberReference, saleReference } from "./references.js";
+import { paidByWallet, rememberReference, saleReference } from "./references.js";
 import { EntryForm, Recorded, checkedReference, plausibleAmount, typedMember } from "./shared.js";
 import { useShop, type Shop } from "./shop.js";
 
@@ -172,11 +174,13 @@ export function Award({ params }: { params: Values }): VNode {
   const shop = useShop();
   const { till, points, settings } = shop;
 
-  const submit = async ({ amount, customer, reference, offline, repeat }: Values): Promise<VNode> => {
+  const submit = async ({ amount, total, customer, reference, offline, repeat }: Values): Promise<VNode> => {
     const units = typedAmount(amount, points.decimals);
+    const cash = typedOrZero(total, POINT_DECIMALS) - paidByWallet(reference);
     const award = { merchant: till.program.merchant, reference, units, to: recipientOf(shop, customer), isDelayed: !!offline };
     enqueue(till, award);
-    rememberReference(reference, till.chain.now(), true);
+    if (shop.hasStaffRefunds && !repeat) enqueueCash(till, { sale: reference, units: cash, currency: shop.currency?.code ?? null });
+    rememberReference(reference, till.chain.now(), { isAwarded: true });
     return <AwardOutcome award={award} isRepeat={!!repeat} />;
   };
   const fillPoints = ({ target }: Event): void => {
@@ -185,7 +189,7 @@ export function Award({ params }: { params: Values }): VNode {
   };
 
   return (
-    <Page title={t("Award points")}>
+    <Page title={t("Award points")} aside={<PointsLeft />}>
       <EntryForm
         name="award"
         button={t("Award points")}
@@ -196,7 +200,7 @@ export function Award({ params }: { params: Values }): VNode {
         <Keypad>
           {settings.amount_per_point > 0n && (
             <div onInput={fillPoints}>
-              <Field name="total" kind="keypad" isOptional label={t("Sale amount")} value={params.total} />
+              <Field name="total" kind="keypad" isOptional label={inCurrency(t("Sale amount"), shop.currency)} value={params.total} />
             </div>
           )}
           <Field name="amount" kind="keypad" label={t("Points")} value={earnedBy(shop, params.total)} />

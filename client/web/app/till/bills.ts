@@ -3,10 +3,12 @@
 import type { Bill, Till, WmallError } from "wmall";
 import type { BillsPayment } from "wmall/generated";
 import { sleep } from "wmall/rpc";
-import { receiptOf } from "wmall/takings";
+import { receiptOf, statedAmountOf } from "wmall/sales";
 import { newReference } from "../session.js";
 import { load, names, save } from "../storage.js";
+import { enqueueCash } from "./cash.js";
 import { rememberReference } from "./references.js";
+import type { Shop } from "./shop.js";
 
 const KEPT_RECEIPTS = 2000;
 /** How soon a bill's watcher notices a cancellation. */
@@ -18,6 +20,8 @@ export interface KeptBill {
   payer?: string;
   /** The amount of the whole sale, if the bill is only a part of it. */
   total?: bigint;
+  /** Whether the chain can note the rest of that sale as cash. */
+  notesCash?: boolean;
   /** Whether the cashier has given the bill up. It can still be paid while its state is `waiting`. */
   isCancelled?: boolean;
 }
@@ -31,8 +35,11 @@ function finish(till: Till, name: string, paid: BillsPayment | null): void {
   if (!kept) return;
 
   if (paid) {
-    save("receipts", [...paidReceipts(), receiptOf(kept.bill.reference)].slice(-KEPT_RECEIPTS));
-    rememberReference(kept.bill.reference, till.chain.now());
+    const { bill, total, notesCash, isCancelled } = kept;
+    const { units = bill.units, currency = null } = statedAmountOf(bill) ?? {};
+    save("receipts", [...paidReceipts(), receiptOf(bill.reference)].slice(-KEPT_RECEIPTS));
+    rememberReference(bill.reference, till.chain.now(), bill.in_points ? {} : { paid: units });
+    if (total && notesCash && !isCancelled) enqueueCash(till, { sale: bill.reference, units: total - units, currency });
   }
   save(name, { ...kept, state: paid ? "done" : "failed", payer: paid?.payer });
 }
@@ -68,11 +75,11 @@ export function watchBills(till: Till): void {
 }
 
 /** Stores a new bill, starts to watch it, and returns its name. */
-export function keepBill(till: Till, bill: Bill, total?: bigint): string {
+export function keepBill({ till, hasStaffRefunds }: Shop, bill: Bill, total?: bigint): string {
   for (const [name, { state }] of keptBills()) if (state === "failed") save(name, null);
 
   const name = `bill.${Date.now()}-${newReference()}`;
-  save(name, { bill, total, state: "waiting" } satisfies KeptBill);
+  save(name, { bill, total, notesCash: hasStaffRefunds, state: "waiting" } satisfies KeptBill);
   watchBills(till);
   return name;
 }

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { codeLink } from "wmall";
 import type { BillsBill } from "wmall/generated";
-import { receiptOf, statedAmountOf } from "wmall/takings";
+import { receiptOf, statedAmountOf } from "wmall/sales";
 import { billAmount, quantity } from "../session.js";
 import { load, save } from "../storage.js";
 import {
@@ -22,7 +22,7 @@ import {
   type Ask,
   type Values,
 } from "../ui.js";
-import { Notice, POINT_DECIMALS, editable, inCurrency, money, moneyIn, number, t, time, typedAmount } from "../words.js";
+import { Notice, POINT_DECIMALS, editable, inCurrency, money, moneyIn, t, time, typedAmount } from "../words.js";
 import { QueuedAwards } from "./award.js";
 import { cancelBill, keepBill, keptBills, paidReceipts, type KeptBill } from "./bills.js";
 import { Keypad } from "./keypad.js";
@@ -72,7 +72,7 @@ export function Charge({ params }: { params: Values }): VNode {
     if (!inPoints && statedAmountOf(bill)?.currency !== shop.currency?.code)
       throw new Notice(t("The shop has changed its currency. Reload this page."));
 
-    location.assign(link("bill", { name: keepBill(shop.till, bill, units < total ? total : undefined) }));
+    location.assign(link("bill", { name: keepBill(shop, bill, units < total ? total : undefined) }));
   };
 
   return (
@@ -92,15 +92,17 @@ export function Charge({ params }: { params: Values }): VNode {
           <Field name="amount" kind="keypad" label={inCurrency(t("Sale amount"), shop.currency)} value={params.amount} />
           <Field name="part" kind="keypad" isOptional label={t("Part by wallet")} />
         </Keypad>
-        <Field
-          name="kind"
-          label={t("The customer pays")}
-          options={[
-            ["money", t("POINT, with any shop's points")],
-            ["points", t("Our own points")],
-          ]}
-        />
-        <Field name="reference" label={t("Receipt number")} value={number} />
+        <div class="pair">
+          <Field
+            name="kind"
+            label={t("The customer pays")}
+            options={[
+              ["money", t("Money")],
+              ["points", t("Our own points")],
+            ]}
+          />
+          <Field name="reference" label={t("Receipt number")} value={number} />
+        </div>
       </Form>
     </Page>
   );
@@ -145,14 +147,14 @@ function BillOutcome({ kept }: { kept: KeptBill }): VNode {
       <Outcome kind={state} title={titleOf(kept)}>
         <strong class="figure">{amountOf(shop, bill)}</strong>
         <small>
-          {reference}
+          {receiptOf(reference)}
           {statedAmountOf(bill) && ` · ${money(bill.units)}`}
         </small>
         {state === "waiting" && (
           <p>{t("It can still be paid until the ledger confirms. If that happens, it appears under Charge.")}</p>
         )}
         {state === "done" && rest > 0n && (
-          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", number(rest, POINT_DECIMALS))}</h2>
+          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", moneyIn(shop.currency, rest))}</h2>
         )}
       </Outcome>
       {state === "done" && isCancelled && (

@@ -1,92 +1,72 @@
-/** The shop's takings on a calendar day, and the shifts of this till. */
+/** The shop's takings on a calendar day. */
 
 import type { ComponentChildren, VNode } from "preact";
-import type { TillEntry, TillKind, TillReport } from "wmall";
-import { CREDIT, entriesOf, receiptOf, totalsOf } from "wmall/takings";
+import { takingsOf, type SaleMovement } from "wmall";
+import { movementsOf, receiptOf } from "wmall/sales";
 import { addDays, dateAt, startOf } from "../days.js";
-import { load, save } from "../storage.js";
-import { Await, Form, List, Page, Row, link, route, useEvent, useLoad, type Ask, type Values } from "../ui.js";
-import { money, number, t, time } from "../words.js";
+import { Await, List, Page, Row, link, route, useLoad, type Values } from "../ui.js";
+import { t, time } from "../words.js";
 import { QueuedAwards } from "./award.js";
-import { keptBills } from "./bills.js";
-import { queuedAwards } from "./queue.js";
+import { Limits } from "./limits.js";
+import { Shifts } from "./shifts.js";
 import { useShop, type Shop } from "./shop.js";
+import { MOVEMENTS, TakingsRows, movementAmount } from "./takings.js";
 
-const SHOWN_ENTRIES = 200;
-const KEPT_SHIFTS = 31;
-const KINDS: Record<TillKind, string> = {
-  paid: t("Payments received"),
-  awarded: t("Points awarded"),
-  redeemed: t("Points redeemed"),
-  reversed: t("Points taken back"),
-  credited: t("Points given as refunds"),
-};
+const SHOWN_MOVEMENTS = 200;
 
-type Shift = Pick<TillReport, "totals" | "untilMs"> & { closedMs: number };
-
-const show = ({ points }: Shop, kind: string, units: bigint): string =>
-  kind === "paid" ? money(units) : number(units, points.decimals);
-
-function Totals({ totals }: Pick<TillReport, "totals">): VNode {
-  const shop = useShop();
-  return (
-    <>
-      {Object.entries(totals).map(([kind, units]) => (
-        <Row title={KINDS[kind as TillKind]}>
-          <strong>{show(shop, kind, units)}</strong>
-        </Row>
-      ))}
-    </>
-  );
+/** Returns the reference of a movement's sale. Points that were given as a refund name only the payment's transaction. */
+async function saleOf({ till }: Shop, { kind, sale }: SaleMovement): Promise<string> {
+  if (kind !== "credited" || !/^[0-9a-f]{64}$/.test(sale)) return sale;
+  return movementsOf(await till.chain.transaction(sale), till.program.merchant)[0]?.sale ?? "";
 }
 
-/** Returns the reference of the sale that a refund belongs to. The refund of a payment names only its transaction. */
-async function refundedSale({ till }: Shop, refund: string): Promise<string> {
-  if (!refund.startsWith(CREDIT)) return refund.replace(/#left-\d+$/, "");
-
-  const sale = refund.slice(CREDIT.length);
-  if (!/^[0-9a-f]{64}$/.test(sale)) return sale;
-  return entriesOf(await till.chain.transaction(sale), till.program.merchant)[0]?.reference ?? "";
-}
-
-function Entry({ entry: { kind, reference, units, timeMs, till } }: { entry: TillEntry }): VNode {
+function Movement({ movement }: { movement: SaleMovement }): VNode {
   const shop = useShop();
-  const isSale = kind !== "credited" && kind !== "reversed";
-  const sale = useLoad(async () => (isSale ? reference : refundedSale(shop, reference)), [reference]).value ?? "";
-  const note = [time(timeMs, shop.settings.time_zone), receiptOf(isSale ? reference : sale), till && t("Till {0}", till)];
+  const { kind, timeMs, till } = movement;
+  const sale = useLoad(() => saleOf(shop, movement), [movement.sale]).value ?? "";
+  const note = [time(timeMs, shop.settings.time_zone), receiptOf(sale), till && t("Till {0}", till)];
+
   return (
-    <Row
-      href={isSale ? link("sales", { receipt: reference, exact: "1" }) : undefined}
-      title={KINDS[kind]}
-      note={note.filter(Boolean).join(" · ")}
-    >
-      {show(shop, kind, units)}
+    <Row href={sale && link("sales", { receipt: sale, exact: "1" })} title={MOVEMENTS[kind]} note={note.filter(Boolean).join(" · ")}>
+      {movementAmount(shop, movement)}
     </Row>
   );
 }
 
-/** What all tills have done from the shop's midnight to the next. The children follow the totals. */
-export function Takings({
+/** Returns what all tills have done from `fromMs` until before `untilMs`. */
+export async function readPeriod({ till }: Shop, fromMs: number, untilMs: number): Promise<{ movements: SaleMovement[]; isComplete: boolean }> {
+  const { movements, isComplete } = await till.readSales(fromMs - 1);
+  return { movements: movements.filter(({ timeMs }) => timeMs < untilMs), isComplete };
+}
+
+export function PeriodTotals({ movements, isComplete }: Awaited<ReturnType<typeof readPeriod>>): VNode {
+  return (
+    <>
+      {!isComplete && <p class="alert">{t("The oldest entries may be missing.")}</p>}
+      <h2>{t("All tills")}</h2>
+      <div class="card list">
+        <TakingsRows takings={takingsOf(movements)} />
+      </div>
+    </>
+  );
+}
+
+/** What all tills have done from the shop's midnight to the next. The children follow the totals, also without a connection. */
+export function DayTakings({
   day,
   children,
 }: {
   day?: string;
   children: (fromMs: number, untilMs: number) => ComponentChildren;
 }): VNode {
-  const { till, settings } = useShop();
+  const shop = useShop();
+  const { till, settings } = shop;
   const today = dateAt(till.chain.now(), settings.time_zone);
   const date = day && Date.parse(day) ? day : today;
   const fromMs = startOf(date, settings.time_zone);
   const untilMs = startOf(addDays(date, 1), settings.time_zone);
 
-  const report = useLoad(
-    async () => {
-      const { entries, isComplete } = await till.closeDay(fromMs - 1);
-      return { entries: entries.filter(({ timeMs }) => timeMs < untilMs), isComplete };
-    },
-    [fromMs],
-    date === today ? 30_000 : 0,
-  );
+  const report = useLoad(() => readPeriod(shop, fromMs, untilMs), [fromMs], date === today ? 30_000 : 0);
   const dates = [-1, 0, 1].map((days) => addDays(date, days)).filter((one) => one <= today);
 
   return (
@@ -98,54 +78,16 @@ export function Takings({
           </a>
         ))}
       </div>
-      <Await of={report}>
-        {({ entries, isComplete }) => (
-          <>
-            {!isComplete && <p class="alert">{t("The oldest entries may be missing.")}</p>}
-            <h2>{t("All tills")}</h2>
-            <div class="card list">
-              <Totals totals={totalsOf(entries)} />
-            </div>
-            {children(fromMs, untilMs)}
-            <List empty={t("Nothing yet.")}>
-              {entries.slice(0, SHOWN_ENTRIES).map((entry) => (
-                <Entry entry={entry} />
-              ))}
-            </List>
-          </>
-        )}
-      </Await>
-    </>
-  );
-}
-
-function Shifts(): VNode {
-  const { till, settings } = useShop();
-  useEvent("storage");
-  const closed = load<Shift[]>("days") ?? [];
-
-  const close = async (_: Values, ask: Ask): Promise<void> => {
-    const unfinished = queuedAwards(till).length + keptBills().filter(([, { state }]) => state === "waiting").length;
-    if (unfinished > 0) ask(t("Unfinished bills and awards: {0}. They will count in the next shift. End this one?", unfinished));
-
-    const { entries, untilMs, isComplete } = await till.closeDay(closed[0]?.untilMs ?? load<number>("opened") ?? 0);
-    if (!isComplete) ask(t("The oldest entries may be missing."));
-
-    const totals = totalsOf(entries.filter((entry) => entry.till === till.id));
-    save("days", [{ totals, untilMs, closedMs: till.chain.now() }, ...closed].slice(0, KEPT_SHIFTS));
-  };
-
-  return (
-    <>
-      <h2>{t("Till {0}", till.id)}</h2>
-      <Form button={t("End the shift")} submit={close} />
-      {closed.map(({ totals, closedMs }, index) => (
-        <details key={closedMs} class="card list" open={index === 0}>
-          <summary>{t("Closed on {0}", time(closedMs, settings.time_zone))}</summary>
-          <Totals totals={totals} />
-        </details>
-      ))}
-      <button onClick={() => print()}>{t("Print")}</button>
+      <Await of={report}>{(period) => <PeriodTotals {...period} />}</Await>
+      {children(fromMs, untilMs)}
+      {date === today && <Limits />}
+      {report.value && (
+        <List empty={t("Nothing yet.")}>
+          {report.value.movements.slice(0, SHOWN_MOVEMENTS).map((movement) => (
+            <Movement movement={movement} />
+          ))}
+        </List>
+      )}
     </>
   );
 }
@@ -161,7 +103,7 @@ export function Day({ params }: { params: Values }): VNode {
       }
     >
       <QueuedAwards />
-      <Takings day={params.day}>{() => <Shifts />}</Takings>
+      <DayTakings day={params.day}>{() => <Shifts />}</DayTakings>
     </Page>
   );
 }

@@ -1,6 +1,6 @@
 /** Gives each sale a reference of its own, and remembers the references of this till's receipt numbers. */
 
-import { receiptOf } from "wmall/takings";
+import { receiptOf } from "wmall/sales";
 import { MINUTE_MS, dateAt, startOf } from "../days.js";
 import { load, save } from "../storage.js";
 import type { Shop } from "./shop.js";
@@ -13,6 +13,8 @@ interface KeptReference {
   reference: string;
   timeMs: number;
   isAwarded?: boolean;
+  /** The amount that a wallet has paid, in the shop's currency. */
+  paid?: bigint;
 }
 
 const kept = (): KeptReference[] => load("references") ?? [];
@@ -20,11 +22,13 @@ const kept = (): KeptReference[] => load("references") ?? [];
 const keptOf = (receipt: string, sinceMs: number): KeptReference[] =>
   kept().filter(({ reference, timeMs }) => timeMs >= sinceMs && receiptOf(reference) === receipt);
 
-export function rememberReference(reference: string, timeMs: number, isAward = false): void {
-  const isAwarded = isAward || kept().find((earlier) => earlier.reference === reference)?.isAwarded;
+export function rememberReference(reference: string, timeMs: number, facts: Pick<KeptReference, "isAwarded" | "paid"> = {}): void {
+  const earlier = kept().find((one) => one.reference === reference);
   const others = kept().filter((other) => other.reference !== reference);
-  save("references", [{ reference, timeMs, isAwarded }, ...others].slice(0, KEPT_REFERENCES));
+  save("references", [{ ...earlier, ...facts, reference, timeMs }, ...others].slice(0, KEPT_REFERENCES));
 }
+
+export const paidByWallet = (reference: string): bigint => kept().find((one) => one.reference === reference)?.paid ?? 0n;
 
 /** Returns the references of the paid bills, awards and redemptions with this receipt number, newest first. */
 export const referencesOf = (receipt: string): string[] => keptOf(receipt, 0).map(({ reference }) => reference);

@@ -4,8 +4,9 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Executed, WmallError } from "wmall";
 import { quantity } from "../session.js";
-import { Field, Form, Page, link, type Ask, type Values } from "../ui.js";
-import { Notice, POINT_DECIMALS, t, typedAmount } from "../words.js";
+import { Field, Form, Outcome, Page, link, type Ask, type Values } from "../ui.js";
+import { Notice, POINT_DECIMALS, inCurrency, t, typedAmount } from "../words.js";
+import { refundBill } from "./refund-form.js";
 import { referencesOf } from "./references.js";
 import { EntryForm, Recorded } from "./shared.js";
 import { useShop } from "./shop.js";
@@ -23,7 +24,8 @@ function referenceOfSale(receipt: string, ask?: Ask): string {
 
 /** With `kind`, refunds a paid bill. Otherwise takes back the points of a sale. */
 export function RefundByHand({ params }: { params: Values }): VNode {
-  const { till, points, currency } = useShop();
+  const shop = useShop();
+  const { till, points } = shop;
   const [credited, setCredited] = useState<VNode>();
   const outcome = (title: string, done: Executed): VNode => {
     const moved = done.events.flatMap((event) =>
@@ -51,7 +53,9 @@ export function RefundByHand({ params }: { params: Values }): VNode {
     );
   };
   // The ledger knows a bill in a foreign currency only by its POINT.
-  const unit = currency && params.kind !== "points" ? " (POINT)" : "";
+  const withUnit = (label: string): string => (params.kind === "points" ? `${label} (${t("Points")})` : inCurrency(label));
+  // What was left of each bill at the first attempt. It keeps a retry from refunding twice.
+  const [leftAtFirst] = useState(() => new Map<string, bigint>());
   const credit = async ({ sale, paid, amount }: Values): Promise<void> => {
     const in_points = params.kind === "points";
     const [units, refunded] = [paid, amount || paid].map((text) =>
@@ -76,7 +80,19 @@ export function RefundByHand({ params }: { params: Values }): VNode {
         ),
       );
 
-    show(await till.refundPayment(found[0], refunded));
+    const [bill] = found;
+    const name = `${bill.reference} ${units}`;
+    const left = leftAtFirst.get(name) ?? units - ((shop.hasStaffRefunds && (await till.refundedOf(bill))) || 0n);
+    leftAtFirst.set(name, left);
+    if (left === 0n) throw new Notice(t("Nothing is left to refund."));
+
+    const line = await refundBill(shop, bill, amount ? refunded : left, left);
+    setCredited(
+      <Outcome kind="done" title={t("Refunded")}>
+        <p>{line}</p>
+        <p class="hint">{t("If the sale has earned points, take them back separately.")}</p>
+      </Outcome>,
+    );
   };
   const kinds = [
     ["", t("An award")],
@@ -112,13 +128,13 @@ export function RefundByHand({ params }: { params: Values }): VNode {
         ) : params.kind ? (
           <Form button={t("Confirm")} submit={credit}>
             {sale}
-            <Field name="paid" kind="amount" label={t("Amount paid") + unit} value={params.paid} />
+            <Field name="paid" kind="amount" label={withUnit(t("Amount paid"))} value={params.paid} />
             <Field
               name="amount"
               kind="amount"
               isOptional
-              label={t("Refund only") + unit}
-              hint={t("The customer gets the value in our points. A payment is refunded once.")}
+              label={withUnit(t("Refund only"))}
+              hint={shop.hasStaffRefunds ? undefined : t("The customer gets the value in our points. A payment is refunded once.")}
             />
           </Form>
         ) : (

@@ -3,7 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { WmallError } from "wmall";
-import { receiptOf } from "wmall/takings";
+import { receiptOf } from "wmall/sales";
 import { newReference, quantity } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Field, Form, Outcome, Row, type Ask, type Values } from "../ui.js";
@@ -103,7 +103,7 @@ export function EntryForm({
       {unfinished.map((values) => (
         <div key={values.reference} class="card list attention">
           <Form isMinor button={t("Finish")} submit={() => finish(values)}>
-            <Row title={t("An interrupted entry")} note={`${values.reference} ${values.customer ?? values.sale ?? ""}`}>
+            <Row title={t("An interrupted entry")} note={`${receiptOf(values.reference)} ${values.customer ?? receiptOf(values.sale ?? "")}`}>
               {values.amount}
             </Row>
           </Form>

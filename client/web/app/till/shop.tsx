@@ -23,6 +23,8 @@ export interface Shop {
   /** The foreign currency of the amounts that the shop's staff type, if it has one. */
   currency?: Currency;
   secret?: MemberSecret;
+  /** Whether the chain has refunds from the shop's account and notes of cash, which need protocol 6. */
+  hasStaffRefunds: boolean;
   reopen(): void;
 }
 
@@ -46,17 +48,19 @@ export async function openShop(session: Session): Promise<Omit<Shop, "reopen"> |
     const hasSettings = await chain.queryIfKnown("members", { till_settings: merchant });
     const saved = hasSettings ? await chain.tableEntry("members.till-settings", merchant) : null;
     const currency = (await chain.shopCurrency(merchant))?.currency;
-    return { points, saved, currency, program: (await Till.open(chain, key, points.asset)).program };
+    const hasStaffRefunds = (await chain.protocol()) >= 6;
+    return { points, saved, currency, hasStaffRefunds, program: (await Till.open(chain, key, points.asset)).program };
   });
   if (!found) return null;
 
-  const { points, saved, currency, program } = found;
+  const { points, saved, currency, program, hasStaffRefunds = false } = found;
   const sealed = load<Uint8Array>("secret");
   const secret = sealed ? MemberSecret.parse(await unseal(seed, sealed)) : key.memberSecret();
   return {
     till: new Till(chain, key, program, secret),
     points,
     currency,
+    hasStaffRefunds,
     settings: { ...(saved ?? DEFAULT_SETTINGS), time_zone: knownTimeZone(saved?.time_zone) },
     secret: equalBytes(secret.fingerprint, program.fingerprint) ? secret : undefined,
   };

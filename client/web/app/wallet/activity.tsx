@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Executed } from "wmall";
-import { CREDIT } from "wmall/takings";
+import { CREDIT } from "wmall/sales";
 import { quantity, type Session } from "../session.js";
 import { Await, List, Outcome, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { t, time } from "../words.js";

@@ -313,7 +313,7 @@ pub enum Act {
         #[serde(with = "Decimal")]
         limit: u64,
     },
-    /// The shop refunds part of an order: from its escrow, or from the sender's account if the
+    /// The shop refunds part of an order: from its escrow, or from the merchant's account if the
     /// order has closed.
     Refund { order: u64, refund: Refund },
     /// Replaces a shop's rules for coupons and referrers.
@@ -341,6 +341,8 @@ pub enum Act {
         merchant: AccountId,
         change: PriceChange,
     },
+    /// A till notes a payment or a refund in cash or by card. Nothing moves on the ledger.
+    NoteCash(crate::bills::CashNote),
 }
 
 /// The content of an action that states prices.

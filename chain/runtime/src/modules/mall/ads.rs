@@ -90,7 +90,7 @@ pub(super) fn normalise_target(target: &Target, protocol: u16) -> Option<Target>
             .ok()
             .map(|[word]| word)
     };
-    word.filter(|_| is_valid_text(text, MAX_CODE))
+    word.filter(|_| is_valid_name(text, MAX_CODE, protocol))
         .map(Target::Keyword)
 }
 
@@ -164,7 +164,7 @@ pub(super) fn place_bid(
     let target = normalise_target(target, context.protocol()).ok_or_else(|| {
         context.reject(
             Code::OutOfBounds,
-            "a keyword is one word of at most 32 bytes",
+            "a keyword is one word of at most 32 characters",
         )
     })?;
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use wmall_ledger::NEWEST_PROTOCOL;
+
 use super::action::{Listing, Movement, Variant};
 use super::error::Error;
 use super::inventory::{RecordedUnits, StockRecord};
@@ -34,14 +36,18 @@ impl Variant {
     ///
     /// Returns the rule that it breaks.
     pub fn check(&self) -> Result<(), &'static str> {
+        self.check_under(NEWEST_PROTOCOL)
+    }
+
+    fn check_under(&self, protocol: u16) -> Result<(), &'static str> {
         check_rules([
             (
                 is_valid_text(&self.sku, MAX_CODE),
                 "a SKU has 1 to 32 bytes, on one line",
             ),
             (
-                self.name.is_empty() || is_valid_text(&self.name, MAX_CODE),
-                "a variant's name has at most 32 bytes, on one line",
+                self.name.is_empty() || is_valid_name(&self.name, MAX_CODE, protocol),
+                "a variant's name has at most 32 characters, on one line",
             ),
             (
                 self.price
@@ -60,6 +66,10 @@ impl Listing {
     ///
     /// Returns the rule that they break.
     pub fn check(&self) -> Result<(), &'static str> {
+        self.check_under(NEWEST_PROTOCOL)
+    }
+
+    fn check_under(&self, protocol: u16) -> Result<(), &'static str> {
         let Details {
             code,
             name,
@@ -71,27 +81,30 @@ impl Listing {
         } = &self.details;
         let count = self.variants.len();
         let is_attribute = |Attribute { name, value }: &Attribute| {
-            is_valid_text(name, MAX_CODE) && is_valid_text(value, MAX_TITLE)
+            is_valid_name(name, MAX_CODE, protocol) && is_valid_name(value, MAX_TITLE, protocol)
         };
         let skus = BTreeSet::from_iter(self.variants.iter().map(|variant| &variant.sku));
 
-        self.variants.iter().try_for_each(Variant::check)?;
+        self.variants
+            .iter()
+            .try_for_each(|variant| variant.check_under(protocol))?;
         check_rules([
             (
                 is_valid_text(code, MAX_CODE),
                 "a product code has 1 to 32 bytes, on one line",
             ),
             (
-                is_valid_text(name, MAX_TITLE),
-                "a product's name has 1 to 128 bytes, on one line",
+                is_valid_name(name, MAX_TITLE, protocol),
+                "a product's name has 1 to 128 characters, on one line",
             ),
             (
-                is_valid_text(category, MAX_CODE) && !normalised_words(category).is_empty(),
-                "a category has a word, and at most 32 bytes",
+                is_valid_name(category, MAX_CODE, protocol)
+                    && !normalised_words(category).is_empty(),
+                "a category has a word, and at most 32 characters",
             ),
             (
                 attributes.len() <= MAX_ATTRIBUTES && attributes.iter().all(is_attribute),
-                "a product has at most 16 attributes, with names of 1 to 32 bytes and values of 1 to 128",
+                "a product has at most 16 attributes, with names of 1 to 32 characters and values of 1 to 128",
             ),
             (
                 *return_days <= MAX_RETURN_DAYS,
@@ -145,9 +158,15 @@ fn list_product(
     listing: Listing,
     stock_record: &mut StockRecord,
 ) -> Outcome {
-    let validity = listing.check();
+    let validity = listing.check_under(context.protocol());
+    let fits_in_characters = validity.is_ok() || listing.check().is_ok();
     let Listing { details, variants } = listing;
     validity.map_err(|rule| {
+        let rule = if fits_in_characters {
+            name_rule(rule, context.protocol())
+        } else {
+            rule.into()
+        };
         context.reject(
             Code::OutOfBounds,
             format!("product {:?}: {rule}", details.code),

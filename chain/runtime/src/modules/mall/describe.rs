@@ -348,6 +348,7 @@ impl Action for Act {
                 let what = message!("the bill {bill}", bill = &bill.reference);
                 refund.describe(what, |units| bill.format_amount(units))
             }
+            Self::NoteCash(note) => note.describe(),
             Self::CancelBill { bill, .. } => {
                 say!("[Cancel|Cancelled] the bill {bill}", bill = &bill.reference)
             }
@@ -408,6 +409,7 @@ impl Action for Act {
             | Self::Bid { merchant, .. }
             | Self::SetRules { merchant, .. }
             | Self::InCurrency { merchant, .. }
+            | Self::NoteCash(crate::bills::CashNote { merchant, .. })
             | Self::CancelBill {
                 bill: crate::bills::Bill { merchant, .. },
                 ..
@@ -490,6 +492,7 @@ impl Action for Act {
             | Self::SetCurrency { .. }
             | Self::InCurrency { .. }
             | Self::CancelBill { .. } => 5,
+            Self::NoteCash(_) => 6,
             _ => 4,
         }
     }

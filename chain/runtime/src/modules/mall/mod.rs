@@ -266,6 +266,11 @@ impl Module for Mall {
             } => run_once_per_reference(context, &refund.reference, &act.body(), |context| {
                 crate::bills::refund_bill(context, bill, refund)
             }),
+            Act::NoteCash(ref note) => {
+                run_once_per_reference(context, &note.reference, &act.body(), |context| {
+                    note.check(context)
+                })
+            }
             Act::CancelBill { bill, as_till } => crate::bills::cancel_bill(context, bill, as_till),
             Act::SetRules { merchant, rules } => {
                 context.put(

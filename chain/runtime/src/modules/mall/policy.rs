@@ -41,7 +41,7 @@ impl ShopRules {
 
 /// Maximum number of a shop's delivery methods, and of its named locations.
 pub const MAX_METHODS: usize = 16;
-const MAX_NAME_BYTES: usize = 64;
+const MAX_NAME_CHARACTERS: usize = 64;
 
 /// A way in which goods reach their buyer. Amounts are in units of POINT.
 #[derive(
@@ -99,10 +99,13 @@ impl HasPrices for Policy {
     }
 }
 
-fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
+fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>, protocol: u16) -> bool {
     let count = names.len();
     count <= MAX_METHODS
-        && BTreeSet::from_iter(names.filter(|name| is_valid_text(name, MAX_NAME_BYTES))).len()
+        && BTreeSet::from_iter(
+            names.filter(|name| is_valid_name(name, MAX_NAME_CHARACTERS, protocol)),
+        )
+        .len()
             == count
 }
 
@@ -192,11 +195,11 @@ impl Policy {
     }
 
     pub(super) fn save(self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
-        let are_named = are_valid_names(self.methods.iter().map(|method| &method.name))
-            && are_valid_names(self.locations.iter());
-        let rule =
-            "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
-        require(context, are_named, rule)?;
+        let protocol = context.protocol();
+        let are_named = are_valid_names(self.methods.iter().map(|method| &method.name), protocol)
+            && are_valid_names(self.locations.iter(), protocol);
+        let rule = "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 characters";
+        require_name(context, are_named, rule)?;
 
         for method in &self.methods {
             require(

@@ -176,7 +176,7 @@ impl OrderEditor<'_, '_, '_> {
             self.mark_refunded_units(refund, add_checked(self.order.refunded, late.units)?)?;
         self.release_stock(refund.restock)?;
         self.restore_buyer_limits(|line| line.returning);
-        Refund::pay(self.context, &self.order.buyer, units)?;
+        Refund::pay(self.context, &self.merchant, &self.order.buyer, units)?;
 
         let earned = self.order.payout.map_or(0, |payout| payout.points);
         let points_for = |refunded| mul_div_floor(earned, refunded, self.order.kept());

@@ -4,9 +4,10 @@ use crate::modules::prelude::*;
 
 /// Maximum number of lines in an order or a return. With the longest SKUs, they still fit in one transaction.
 pub const MAX_LINES: usize = 1400;
-/// Maximum length in bytes of a product code, a SKU, a category, a variant's name and an attribute's name.
+/// Maximum length of a product code and a SKU in bytes, and of a category, a variant's name and an
+/// attribute's name in characters.
 pub const MAX_CODE: usize = 32;
-/// Maximum length in bytes of a product's name and of an attribute's value.
+/// Maximum length in characters of a product's name and of an attribute's value.
 pub const MAX_TITLE: usize = 128;
 /// Maximum number of products in one action.
 pub const MAX_LISTINGS: usize = 64;

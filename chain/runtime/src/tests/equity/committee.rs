@@ -168,3 +168,72 @@ fn early_successor_is_not_ended_by_the_last_committees_timer() {
     chain.advance_time(800 * DAY);
     assert_eq!(chain.send_as_committee(appoint_chair(CHAIR, 1)), "ok");
 }
+
+#[test]
+fn holds_and_scheduled_transfers_end_with_their_committee() {
+    let hold = |duration_ms| {
+        let hold = crate::payments::Act::Hold {
+            asset: POINT,
+            to: account(BOB),
+            units: 1000,
+            duration_ms,
+            note: Default::default(),
+        };
+        hold.body()
+    };
+    let schedule = |chain: &Chain, days: u64| {
+        let transfer = Act::Schedule {
+            asset: POINT,
+            to: account(BOB),
+            units: 1000,
+            at_ms: chain.last_block_time_ms() + days * DAY,
+        };
+        transfer.body()
+    };
+    let capture = |hold| crate::payments::Act::Capture { hold, units: 1000 }.body();
+
+    // What the committee arranged before the upgrade ends with its term too.
+    let mut chain = Chain::with_elected_committee();
+    assert_eq!(chain.send_as_committee(schedule(&chain, 5)), "ok");
+    assert_eq!(chain.send_as_committee(hold(9 * DAY)), "ok");
+    let mut chain = chain.upgraded_to(6);
+    assert_eq!(
+        chain.send_as_committee(schedule(&chain, 821)),
+        "beyond_term"
+    );
+    assert_eq!(chain.send_as_committee(schedule(&chain, 1)), "ok");
+    assert_eq!(chain.send_as_committee(hold(9 * DAY)), "ok");
+    chain.advance_time(2 * DAY);
+    chain.send_ok(BOB, capture(2));
+
+    let successor = Equity::SetCommittee(committee(COMMITTEE_KEYS, 2));
+    chain.send_ok(COUNCIL, successor.body());
+    chain.fails(BOB, capture(1), "term_ended");
+    let void = crate::payments::Act::Void { hold: 1 };
+    assert_eq!(chain.send_as_committee(void.body()), "ok");
+    chain.advance_time(9 * DAY);
+    assert_eq!(chain.account_balance(&foundation(), POINT), 8000);
+}
+
+#[test]
+fn second_of_two_rival_elections_fails() {
+    let mut chain = Chain::with_elected_committee().upgraded_to(6);
+    chain.send_ok(TEA_SHOP, lock_wmall_action(100));
+    chain.send_ok(COUNCIL, Gov::HandOver.body());
+    let elect = |chain: &mut Chain, id, keys| {
+        let election = Equity::ElectCommittee(committee(keys, 2)).body();
+        chain.send_ok(TEA_SHOP, propose(Electorate::Weight, vec![election]));
+        chain.send_ok(TEA_SHOP, vote(id, true));
+    };
+
+    elect(&mut chain, 1, COMMITTEE_KEYS);
+    elect(&mut chain, 2, 60..63);
+    chain.advance_time(10 * DAY);
+    let failure: u16 = chain.query_module("gov", json!({ "failure": 2 }));
+    assert_eq!(crate::result_code(failure).name, "rival_elected");
+    assert_eq!(chain.send_as_committee(appoint_chair(CHAIR, 1)), "ok");
+
+    elect(&mut chain, 3, 60..63);
+    chain.advance_time(10 * DAY);
+    assert_eq!(chain.send_as_committee(appoint_chair(CHAIR, 1)), "skipped");
+}

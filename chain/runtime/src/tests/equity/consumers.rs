@@ -7,7 +7,11 @@ use crate::tests::fixtures::upgrades::*;
 pub(crate) const VOTER_ISSUER: u8 = BROKER;
 
 pub(crate) fn found_voter_issuer() -> Body {
-    let key = wmall_proofs::credential::IssuerKey::of_seed(&[1; 32]).unwrap();
+    register_issuer_key(1)
+}
+
+pub(crate) fn register_issuer_key(seed: u8) -> Body {
+    let key = wmall_proofs::credential::IssuerKey::of_seed(&[seed; 32]).unwrap();
     Credentials::Found(Issuer {
         key: key.public(),
         attributes: vec![gov::PERSON_ATTRIBUTE.into()],
@@ -207,6 +211,74 @@ fn new_issuer_voids_election_ballots_and_keeps_later_votes() {
     chain.send_ok(TEA_SHOP, propose(Electorate::Weight, Vec::new()));
     chain.send_ok(ALICE, vote(2, true));
     assert_eq!(chain.proposal(2).yes, 30);
+}
+
+#[test]
+fn recount_needs_the_council_and_an_issuer() {
+    let mut chain = Chain::with_certified_consumers().upgraded_to(6);
+    chain.fails(ALICE, Gov::Recount.body(), "not_council");
+    chain.send_ok(COUNCIL, Gov::Recount.body());
+
+    chain.send_ok(COUNCIL, set_voter_issuer(None));
+    chain.fails(COUNCIL, Gov::Recount.body(), "issuer_not_restored");
+}
+
+#[test]
+fn recount_removes_only_the_ballots_of_false_persons() {
+    let mut chain = Chain::with_certified_consumers().upgraded_to(6);
+    chain.open_weighted_vote();
+    let candidacy = Gov::Stand(chain.signed_candidate_node(TEA_SHOP, 50));
+    chain.send_ok(TEA_SHOP, candidacy.body());
+
+    // The thief signs the certificate of `DAVE`, so it is stored with an application.
+    let application = Credentials::Apply {
+        issuer: account(VOTER_ISSUER),
+        request: vec![0; wmall_proofs::credential::REQUEST_BYTES],
+        backup: Vec::new(),
+    };
+    let signed = Credentials::Certify {
+        certificates: vec![WeeklyCertificate {
+            holder: account(DAVE),
+            week: week_of(chain.last_block_time_ms()),
+            values: vec!["d".into()],
+            signature: vec![0; wmall_proofs::credential::SIGNATURE_BYTES],
+        }],
+    };
+    chain.send_ok(DAVE, application.body());
+    chain.send_ok(VOTER_ISSUER, signed.body());
+    for (who, whole) in [(ALICE, 900), (BOB, 100), (DAVE, 400)] {
+        chain.send_ok(who, lock_wmall_action(whole));
+        chain.send_ok(who, vote(1, true));
+        chain.send_ok(who, election_ballot_action(&[TEA_SHOP]));
+    }
+
+    let recount = |chain: &mut Chain| {
+        let motion = propose(Electorate::Seats, vec![Gov::Recount.body()]);
+        chain.send_ok(GENESIS_VALIDATORS[0], motion);
+        let id = chain.association().proposals;
+        for seat in &GENESIS_VALIDATORS[..3] {
+            chain.send_ok(*seat, vote(id, true));
+        }
+        for _ in 0..5 {
+            chain.advance_time(10);
+        }
+        (
+            chain.proposal(1).yes,
+            chain.association().election.unwrap().votes[0].1,
+        )
+    };
+    assert_eq!(recount(&mut chain), (60, 60));
+
+    chain.send_ok(VOTER_ISSUER, register_issuer_key(2));
+    chain.certify(&[(ALICE, "a")]);
+    chain.fails(DAVE, vote(1, false), "no_certificate");
+    assert_eq!(recount(&mut chain), (30, 30));
+
+    // A real person who is certified late votes again, and counts once.
+    chain.send_ok(VOTER_ISSUER, signed.body());
+    chain.send_ok(DAVE, vote(1, true));
+    chain.send_ok(DAVE, election_ballot_action(&[TEA_SHOP]));
+    assert_eq!(recount(&mut chain), (50, 50));
 }
 
 /// Returns how many actions a block runs and how many entries it writes, when it closes a proposal and

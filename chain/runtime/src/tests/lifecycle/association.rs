@@ -7,7 +7,7 @@ use crate::tests::equity::consumers::{
     VOTER_ISSUER, certify_persons, found_voter_issuer, set_voter_issuer,
 };
 
-const COMMITTEE_KEYS: std::ops::Range<u8> = 50..53;
+pub(super) const COMMITTEE_KEYS: std::ops::Range<u8> = 50..53;
 const CHAIR: u8 = ALICE;
 const CHAIRS_DAILY_POINT: u64 = 100;
 
@@ -42,14 +42,12 @@ impl World {
         };
         self.send(0, fees.body());
 
+        self.appoint_chair();
+    }
+
+    pub(super) fn appoint_chair(&mut self) {
         let appointment = appoint_chair(CHAIR, CHAIRS_DAILY_POINT);
-        let mut unsigned = self
-            .chain
-            .signed_by_foundation(COMMITTEE_KEYS, appointment)
-            .unsigned;
-        unsigned.max_fee = 1 << 20;
-        let sent = sign_transaction(unsigned, &Vec::from_iter(COMMITTEE_KEYS));
-        assert_eq!(self.run_and_check_block(Some(sent)), "ok");
+        assert_eq!(self.send_as_committee(appointment), "ok");
     }
 
     /// Has two accounts of one person lock WMALL and vote, and checks that they count once.

@@ -179,6 +179,8 @@ impl World {
         }
 
         self.try_to_reclaim_awards_and_stake(who);
+        self.move_rate_after_leaving(who);
+        self.serve_cards_after_leaving(who);
     }
 
     /// Has a departed merchant try to reverse its awards and withdraw its stake at its customers'

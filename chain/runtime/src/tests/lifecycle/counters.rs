@@ -1,8 +1,8 @@
-//! The model's steps at a shop's counter: managers, their tills, and cancelled bills.
+//! The model's steps at a shop's counter: managers, their tills, refunds and cancelled bills.
 
 use super::actions::{PlannedAction, action_that_may_fail, party_number_of_account};
 use super::*;
-use crate::bills::{Act as Bills, Bill};
+use crate::bills::{Act as Bills, Bill, Refund};
 use crate::mall::Act as Mall;
 use crate::members::TillSettings;
 
@@ -53,6 +53,63 @@ impl World {
         }
 
         action_that_may_fail(sender, self.award(merchant, customer, 20))
+    }
+
+    /// Has a customer pay, and return the goods in two parts. The till must give back exactly what was paid.
+    pub(super) fn refund_sale_at_till(&mut self, merchant: u8) -> Option<()> {
+        let protocol = self.chain.protocol_version();
+        let is_open = protocol > 4 && MERCHANTS.contains(&merchant) && self.is_free(merchant);
+        is_open.then_some(())?;
+
+        let approval = match protocol {
+            5 => Membership::SetTill {
+                merchant: account(merchant),
+                account: account(MANAGERS_TILL),
+                daily_limit: Some(MANAGERS_DAILY_POINTS),
+            },
+            _ => Membership::ApproveTill {
+                merchant: account(merchant),
+                account: account(MANAGERS_TILL),
+                daily_points: MANAGERS_DAILY_POINTS,
+                daily_refunds: STARTING_FUNDS,
+            },
+        };
+        (self.send(merchant, approval.body()) == "ok").then_some(())?;
+
+        let bill = Bill {
+            merchant: account(merchant),
+            reference: self.next_reference(),
+            units: 3000,
+            in_points: false,
+        };
+        let payment = Bills::Pay {
+            bill: bill.clone(),
+            convert: Vec::new(),
+            until_ms: u64::MAX,
+        };
+        (self.send(ALICE, payment.body()) == "ok").then_some(())?;
+
+        let start = self.history.len();
+        for units in [1000, 2001, 2000, 1] {
+            let refund = Refund {
+                units: Some(units),
+                ..Refund::default()
+            };
+            self.send(
+                MANAGERS_TILL,
+                Mall::RefundBill {
+                    bill: bill.clone(),
+                    refund,
+                }
+                .body(),
+            );
+        }
+
+        let refunded = self.received_since(start, account(ALICE));
+        if refunded != bill.units {
+            self.record_violation(Violation::SaleNotRefunded, refunded);
+        }
+        Some(())
     }
 
     pub(super) fn cancel_bill(&mut self, customer: u8) -> Option<PlannedAction> {

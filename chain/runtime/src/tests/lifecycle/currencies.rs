@@ -17,13 +17,13 @@ impl World {
         self.report_rates([CNY_RATE, SGD_RATE]);
     }
 
-    fn has_currencies(&self) -> bool {
+    pub(super) fn has_currencies(&self) -> bool {
         let listed = self.state().get(&FOREIGN_CURRENCIES, &"SGD".into());
         listed.unwrap().is_some()
     }
 
     /// Has two honest reporters post these rates of CNY and SGD, and a third one lie.
-    fn report_rates(&mut self, [cny, sgd]: [u64; 2]) {
+    pub(super) fn report_rates(&mut self, [cny, sgd]: [u64; 2]) {
         if self.chain.has_report_of_today() {
             return;
         }
@@ -72,7 +72,7 @@ impl World {
         action_that_may_fail(who, buy(merchant, 100))
     }
 
-    fn foreign_rate(&self, merchant: u8) -> Option<ForeignRate> {
+    pub(super) fn foreign_rate(&self, merchant: u8) -> Option<ForeignRate> {
         let at = Position(points_asset_of(merchant).0.into());
         self.state().get(&FOREIGN_RATES, &at).unwrap()
     }
@@ -88,6 +88,11 @@ impl World {
 
     /// Returns the POINT that a seller gets at a price in the currency of the merchant's rate.
     pub(super) fn price_for_sellers(&self, merchant: u8, stated: u64) -> u64 {
+        let has_left = self.member(merchant).status == Status::Revoked;
+        if has_left && self.chain.protocol_version() > 5 && self.foreign_rate(merchant).is_some() {
+            return self.current_points_price(merchant);
+        }
+
         self.foreign_rate(merchant).map_or(stated, |foreign| {
             self.chain.exchange_rate(&foreign.currency).proceeds(stated)
         })
@@ -140,7 +145,7 @@ impl World {
         action_that_may_fail(TEA_SHOP, listing.body())
     }
 
-    fn sgd_gap(&self) -> Option<u64> {
+    pub(super) fn sgd_gap(&self) -> Option<u64> {
         let all = crate::reserve::foreign_gateways(self.state()).unwrap();
         all.first().map(|gateway| gateway.gap)
     }
@@ -190,24 +195,39 @@ impl World {
         }
     }
 
+    /// Has both gateways sign a transfer, with its money if the protocol can state that.
+    pub(super) fn send_transfer_of_reserves(&mut self, from: u8, to: u8, units: u64) -> String {
+        let money = sgd(self.chain.exchange_rate("SGD").amount_worth(units));
+        let money_of =
+            |who| (who == SECOND_GATEWAY && self.sgd_gap().is_some()).then(|| money.clone());
+        let [sent, received] = [from, to].map(money_of);
+
+        let reference = self.next_reference();
+        let transfer = match self.chain.protocol_version() {
+            ..6 => Reserve::Transfer {
+                to: account(to),
+                units,
+                reference,
+            },
+            _ => Reserve::TransferFunds {
+                to: account(to),
+                units,
+                sent,
+                received,
+                reference,
+            },
+        };
+        let unsigned = self.chain.signed_by(from, transfer.body()).unsigned;
+        self.send_signed(unsigned, &[from, to])
+    }
+
     /// Moves reserves between the gateways, with both signatures. Neither may be frozen or revoked.
     pub(super) fn transfer_reserves(&mut self, who: u8) -> Option<PlannedAction> {
         self.has_currencies().then_some(())?;
         let [from, to] = self.pick(&[GATEWAYS, [SECOND_GATEWAY, GATEWAY]])?;
-        let transfer = Reserve::Transfer {
-            to: account(to),
-            units: 50_000,
-            reference: self.next_reference(),
-        };
+        (self.send_transfer_of_reserves(from, to, 50_000) == "ok").then_some(())?;
 
-        let mut unsigned = self.chain.signed_by(from, transfer.body()).unsigned;
-        unsigned.max_fee = 1 << 20;
-        let keys = [from, to].map(|who| *self.keys.get(&who).unwrap_or(&who));
-        let result = self.run_and_check_block(Some(sign_transaction(unsigned, &keys)));
-        (result == "ok").then_some(())?;
-
-        let is_free = |who: u8| self.is_active(who) && !self.frozen.contains_key(&who);
-        if !is_free(from) || !is_free(to) {
+        if !self.is_free(from) || !self.is_free(to) {
             self.record_violation(Violation::InactiveGatewayMovedReserves, from);
         }
         action_that_may_fail(who, self.withdrawal_action(10_000))

@@ -20,6 +20,12 @@ pub(super) const INCIDENT_KINDS: &[(&str, Incident)] = &[
     ("revoke", World::revoke_member),
     ("admit again", World::admit_again),
     ("successor", World::start_successor_chain),
+    ("trade around reports", World::trade_around_reports),
+    ("stop quoting", World::stop_quoting_currencies),
+    ("mistype amounts", World::mistype_foreign_amounts),
+    ("refund at a till", World::refund_sale_at_till),
+    ("replace the committee", World::replace_committee),
+    ("steal the certifier's key", World::steal_certifier_key),
 ];
 
 impl World {
@@ -70,7 +76,7 @@ impl World {
         }
     }
 
-    fn new_key(&mut self) -> u8 {
+    pub(super) fn new_key(&mut self) -> u8 {
         self.last_key += 1;
         self.last_key
     }

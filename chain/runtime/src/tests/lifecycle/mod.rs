@@ -9,8 +9,10 @@ mod cards;
 mod checks;
 mod counters;
 mod currencies;
+mod endings;
 mod handover;
 mod incidents;
+mod markets;
 mod notes;
 
 use std::collections::BTreeSet;
@@ -70,6 +72,18 @@ enum Violation {
     InactiveGatewayMovedReserves,
     PersonVotedTwice,
     ChairExceededLimit,
+    TradedAtOutdatedRate,
+    DailyLossUnbounded,
+    ReservesStuck,
+    BackingMisreported,
+    MistakeStays,
+    RateMoveLeftHoldersShort,
+    SaleNotRefunded,
+    CardsNotServed,
+    CommitteeOutlastedTerm,
+    RivalsBothElected,
+    FalsePersonKeptBallot,
+    HonestPersonLostBallot,
 }
 
 struct FrozenMember {
@@ -334,6 +348,41 @@ impl World {
         self.run_and_check_block(Some(sent))
     }
 
+    /// Sends a transaction with these parties' current keys, or with these keys if they are no party's.
+    fn send_signed(&mut self, mut unsigned: Unsigned, signers: &[u8]) -> String {
+        unsigned.max_fee = 1 << 20;
+        let keys = Vec::from_iter(signers.iter().map(|who| *self.keys.get(who).unwrap_or(who)));
+        self.run_and_check_block(Some(sign_transaction(unsigned, &keys)))
+    }
+
+    /// Returns the receipt of the last transaction that was executed.
+    fn last_receipt(&self) -> &Receipt {
+        let last = self.history.iter().rfind(|(_, sent, _)| sent.is_some());
+        &last.unwrap().2
+    }
+
+    /// Sums the POINT that an account has received since this entry of the history.
+    fn received_since(&self, start: usize, account: AccountId) -> u64 {
+        let events = self.history[start..]
+            .iter()
+            .flat_map(|(.., receipt)| receipt.ledger_events());
+        let received = events.filter_map(|event| match event {
+            wmall_ledger::LedgerEvent::Transfer {
+                asset: POINT,
+                to,
+                units,
+                ..
+            } if to == account => Some(units),
+            _ => None,
+        });
+        received.sum()
+    }
+
+    /// Whether a party is neither frozen nor revoked.
+    fn is_free(&self, who: u8) -> bool {
+        !self.frozen.contains_key(&who) && (!MEMBERS.contains(&who) || self.is_active(who))
+    }
+
     #[track_caller]
     fn send_ok(&mut self, who: u8, body: Body) {
         let action = crate::describe(&body);
@@ -448,6 +497,28 @@ fn lifecycle_model_finds_the_faults_of_protocol_4() {
         Violation::LeaverTookPointsBack,
         Violation::PaymentCannotLeave,
         Violation::CardsMerged,
+    ];
+    assert!(found.is_superset(&expected.into()), "{found:?}");
+}
+
+#[test]
+fn lifecycle_model_finds_the_faults_of_protocol_5() {
+    let found = BTreeSet::from_iter(
+        [0, 2]
+            .into_iter()
+            .flat_map(|seed| World::new(seed, 5).run_to_end().violations.into_keys()),
+    );
+    let expected = [
+        Violation::TradedAtOutdatedRate,
+        Violation::DailyLossUnbounded,
+        Violation::ReservesStuck,
+        Violation::MistakeStays,
+        Violation::RateMoveLeftHoldersShort,
+        Violation::SaleNotRefunded,
+        Violation::CardsNotServed,
+        Violation::CommitteeOutlastedTerm,
+        Violation::RivalsBothElected,
+        Violation::FalsePersonKeptBallot,
     ];
     assert!(found.is_superset(&expected.into()), "{found:?}");
 }

@@ -410,3 +410,102 @@ fn basket_can_require_a_credit_rating() {
     chain.buy_and_close(BOB, &[("mug", 1)]);
     chain.send_ok(ALICE, mint_against_points(TEA_SHOP, 10));
 }
+
+impl Chain {
+    /// Returns a chain under protocol 6, on a day without reports.
+    fn before_todays_reports() -> Self {
+        let mut chain = Self::with_tea_in_cny().upgraded_to(6);
+        chain.advance_time(DAY);
+        chain
+    }
+
+    fn post_cny(&mut self, reporter: u8, price: u64) {
+        self.send_ok(
+            reporter,
+            post_rates(self.last_block_time_ms(), &[("CNY", price)]),
+        );
+    }
+}
+
+#[test]
+fn first_report_of_a_move_sets_the_worse_price() {
+    for bps in [10_240, 9760] {
+        let mut chain = Chain::before_todays_reports();
+        let moved = CNY_RATE * bps / 10_000;
+        chain.post_cny(REPORTERS[0], moved);
+
+        let rate = chain.exchange_rate("CNY");
+        assert_eq!(rate.price, CNY_RATE);
+        assert!(rate.bid < moved.min(CNY_RATE) && rate.ask > moved.max(CNY_RATE));
+        chain.send_ok(BOB, buy(TEA_SHOP, 100));
+
+        chain.post_cny(REPORTERS[1], moved);
+        chain.post_cny(REPORTERS[2], moved);
+        let rate = chain.exchange_rate("CNY");
+        assert_eq!(rate.ask - rate.bid, moved / 100);
+    }
+}
+
+#[test]
+fn distant_report_stops_trades_until_the_others_have_posted() {
+    let mut chain = Chain::before_todays_reports();
+    chain.post_cny(REPORTERS[0], CNY_RATE * 10);
+    chain.fails(BOB, buy(TEA_SHOP, 100), "stale_currency");
+    assert!(
+        chain
+            .rate_warnings()
+            .contains(&account(REPORTERS[0]).address())
+    );
+
+    chain.post_cny(REPORTERS[1], CNY_RATE);
+    chain.post_cny(REPORTERS[2], CNY_RATE);
+    chain.send_ok(BOB, buy(TEA_SHOP, 100));
+    assert_eq!(chain.exchange_rate("CNY").ask, CNY_RATE + CNY_RATE / 200);
+}
+
+#[test]
+fn deposit_bounds_a_days_purchases_at_a_foreign_rate() {
+    let mut chain = Chain::before_todays_reports();
+    let third = chain.deposit(TEA_SHOP).open.closing / 3 / 100;
+    chain.send_ok(BOB, buy(TEA_SHOP, third));
+    chain.send_ok(BOB, sell(TEA_SHOP, third));
+    chain.fails(ALICE, buy(TEA_SHOP, third), "daily_purchases");
+
+    chain.advance_time(DAY);
+    chain.send_ok(ALICE, buy(TEA_SHOP, third));
+}
+
+#[test]
+fn retired_currency_leaves_rates_in_point() {
+    let mut chain = Chain::before_todays_reports();
+    chain.report(&[("CNY", CNY_RATE / 2), ("SGD", SGD_RATE)]);
+    let retirement = Currencies::Retire {
+        currency: "CNY".into(),
+    }
+    .body();
+    chain.fails(TEA_SHOP, retirement.clone(), "not_council");
+    chain.send_ok(COUNCIL, retirement);
+    chain.advance_time(1);
+
+    // The reporters' files may still have the currency.
+    chain.report(&[("CNY", CNY_RATE), ("SGD", SGD_RATE)]);
+    assert_eq!(chain.rate_in_point(TEA_SHOP), MERCHANT_RATES[0] / 2);
+    assert_eq!(chain.rate_warnings(), "");
+    chain.send_ok(ALICE, sell(TEA_SHOP, 100));
+    chain.fails(TEA_SHOP, set_shop_currency(Some("CNY")), "retired_currency");
+
+    chain.send_ok(COUNCIL, Currencies::List(currency("CNY", "¥")).body());
+    chain.report(&[("CNY", CNY_RATE / 2)]);
+    chain.send_ok(TEA_SHOP, set_shop_currency(Some("CNY")));
+}
+
+#[test]
+fn points_of_a_merchant_that_has_left_keep_their_price() {
+    let mut chain = Chain::before_todays_reports();
+    chain.send_ok(TEA_SHOP, Membership::Leave.body());
+    chain.report(&[("CNY", CNY_RATE * 114 / 100)]);
+
+    let before = chain.balance_of(ALICE, POINT);
+    chain.send_ok(ALICE, sell(TEA_SHOP, 500));
+    assert_eq!(chain.balance_of(ALICE, POINT) - before, 50_000);
+}

@@ -206,3 +206,120 @@ fn reserves_move_when_both_gateways_sign() {
     chain.send_ok(COUNCIL, gap.body());
     assert_eq!(chain.foreign_gateway().gap, 0);
 }
+
+fn restate(recorded: u64, held: u64) -> Body {
+    Reserve::Restate {
+        gateway: account(SGD_GATEWAY),
+        recorded: sgd(recorded),
+        held: sgd(held),
+        reference: String::new(),
+    }
+    .body()
+}
+
+#[test]
+fn funds_are_restated_into_a_gap() {
+    let mut chain = Chain::with_sgd_gateway().upgraded_to(6);
+    chain.report(&[("SGD", SGD_RATE * 9 / 10)]);
+    chain.send_ok(SGD_GATEWAY, top_up_sgd(1_000_000));
+    chain.fails(GATEWAY, restate(2_000_000, 1_010_000), "not_own_funds");
+
+    // A deposit that comes while the council decides still counts.
+    chain.send_ok(SGD_GATEWAY, attest_sgd(BOB, 10_000, "b"));
+    chain.send_ok(COUNCIL, restate(2_000_000, 1_010_000));
+    assert_eq!(chain.foreign_gateway().funds.held, 1_020_000);
+    chain.fails(SGD_GATEWAY, attest_sgd(BOB, 10_000, "c"), "backing_gap");
+
+    // Money that an open withdrawal needs is missing too.
+    chain.withdraw_sgd(100_000);
+    chain.send_ok(SGD_GATEWAY, restate(1_020_000, 0));
+    assert!(chain.foreign_gateway().gap > chain.attested_by(SGD_GATEWAY) - 1000);
+}
+
+#[test]
+fn funds_are_valued_at_the_reports_beyond_the_daily_bound() {
+    let mut chain = Chain::with_sgd_gateway();
+    chain.report(&[("SGD", SGD_RATE / 2)]);
+    assert_eq!(chain.foreign_gateway().value, 350_000);
+
+    let query = json!({ "unreachable_at": { "at_ms": chain.last_block_time_ms() } });
+    let unreachable: Vec<crate::reserve::Gateway> = chain.query_module("reserve", query);
+    assert_eq!(unreachable[0].account, account(SGD_GATEWAY));
+}
+
+#[test]
+fn foreign_withdrawal_pays_the_named_amount_once() {
+    let mut chain = Chain::with_sgd_gateway().upgraded_to(6);
+    let withdraw = |units, limit| {
+        let withdrawal = Reserve::WithdrawForeign {
+            gateway: account(SGD_GATEWAY),
+            money: sgd(units),
+            limit,
+            reference: "w".into(),
+        };
+        withdrawal.body()
+    };
+
+    chain.fails(ALICE, withdraw(100_050, 80_000), "out_of_bounds");
+    chain.fails(ALICE, withdraw(100_000, 70_349), "slippage");
+    chain.send_ok(ALICE, withdraw(100_000, 70_350));
+
+    chain.report(&[("SGD", SGD_RATE * 11 / 10)]);
+    chain.send_ok(ALICE, withdraw(100_000, 80_000));
+    chain.fails(ALICE, withdraw(200_000, 160_000), "reference_used");
+    assert_eq!(chain.foreign_gateway().funds.reserved, 100_000);
+}
+
+#[test]
+fn foreign_attestation_is_corrected_in_its_currency() {
+    let mut chain = Chain::with_sgd_gateway().upgraded_to(6);
+    let correct = |units| {
+        let correction = Reserve::CorrectForeign {
+            gateway: account(SGD_GATEWAY),
+            reference: "first".into(),
+            money: sgd(units),
+        };
+        correction.body()
+    };
+
+    chain.fails(SGD_GATEWAY, correct(1_000_100), "out_of_bounds");
+    for _ in 0..2 {
+        chain.send_ok(SGD_GATEWAY, correct(12_300));
+        assert_eq!(chain.foreign_gateway().funds.held, 12_300);
+        assert_eq!(chain.attested_by(SGD_GATEWAY), 8566);
+    }
+}
+
+#[test]
+fn gateways_sign_the_money_of_a_transfer() {
+    let mut chain = Chain::with_sgd_gateway().upgraded_to(6);
+    let transfer = |chain: &mut Chain, units, sent: Option<u64>| {
+        let transfer = Reserve::TransferFunds {
+            to: account(GATEWAY),
+            units,
+            sent: sent.map(sgd),
+            received: None,
+            reference: String::new(),
+        };
+        match chain.run_with_signers(&[SGD_GATEWAY, GATEWAY], transfer.body()) {
+            0 => "ok",
+            code => crate::result_code(code).name,
+        }
+    };
+
+    assert_eq!(transfer(&mut chain, 70_000, None), "wrong_currency");
+    assert_eq!(
+        transfer(&mut chain, 70_000, Some(10_100)),
+        "unequal_transfer"
+    );
+    assert_eq!(transfer(&mut chain, 70_000, Some(101_000)), "ok");
+    assert_eq!(chain.foreign_gateway().funds.held, 899_000);
+
+    let retirement = Currencies::Retire {
+        currency: "SGD".into(),
+    };
+    chain.send_ok(COUNCIL, retirement.body());
+    chain.fails(ALICE, sgd_withdrawal(10_000), "retired_currency");
+    assert_eq!(transfer(&mut chain, 626_500, Some(899_000)), "ok");
+    chain.send_ok(SGD_GATEWAY, Membership::Leave.body());
+}

@@ -9,3 +9,4 @@ mod model;
 mod parameters;
 mod roles;
 mod rules;
+mod staff_refunds;

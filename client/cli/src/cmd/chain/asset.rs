@@ -22,7 +22,7 @@ pub(crate) enum AssetCommand {
         /// Unique symbol: 2 to 12 letters and digits, starting with a letter.
         #[arg(value_parser = parse_symbol)]
         symbol: String,
-        /// Display name of up to 32 bytes. [default: the symbol]
+        /// Display name of up to 32 characters. [default: the symbol]
         #[arg(long)]
         name: Option<String>,
         /// Number of decimal places.

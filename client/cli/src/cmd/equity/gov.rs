@@ -147,6 +147,14 @@ pub(crate) enum GovCommand {
         #[command(flatten)]
         out: DecisionFileArgs,
     },
+    /// Draft a decision that removes the ballots of consumers without a valid certificate from all open votes.
+    ///
+    /// Use it after a theft of the issuer's key, once the issuer has certified its real voters with a new key.
+    #[command(after_help = "wmall gov recount --out decision.bin")]
+    Recount {
+        #[command(flatten)]
+        out: DecisionFileArgs,
+    },
     /// Draft a decision that assigns a member to a class.
     #[command(after_help = "wmall gov class $ACCOUNT academic --out decision.bin")]
     Class {
@@ -322,6 +330,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         GovCommand::Consumers { issuer, out, .. } => {
             let act = Act::SetVoterIssuer { issuer };
             return draft_and_save_decision(context, chain, act.body(), &out).await;
+        }
+        GovCommand::Recount { out } => {
+            return draft_and_save_decision(context, chain, Act::Recount.body(), &out).await;
         }
         GovCommand::Class { member, class, out } => {
             let member = member.resolve_account(chain).await?;

@@ -21,7 +21,7 @@ pub(crate) struct ProposalMotionArgs {
     /// the proposal is plain text.
     #[arg(value_name = "DECISION")]
     decisions: Vec<PathBuf>,
-    /// One line of up to 128 bytes.
+    /// One line of up to 128 characters.
     #[arg(long)]
     title: String,
     /// The reasons, in up to 4096 bytes.

@@ -65,7 +65,7 @@ pub(crate) enum ContractCommand {
         file: PathBuf,
         /// The arguments of its method `init`.
         arguments: Vec<String>,
-        /// A name of up to 64 bytes.
+        /// A name of up to 64 characters.
         #[arg(long)]
         name: String,
         #[command(flatten)]

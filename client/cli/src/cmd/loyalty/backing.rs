@@ -7,12 +7,16 @@ use wmall_chain_runtime::reserve::{Backing, ForeignGateway, Gateway, Valued, Wit
 use super::merchant::format_point_amount;
 use crate::cmd::chain::prelude::*;
 
+fn format_point(units: u64) -> String {
+    format_money(units, "POINT")
+}
+
 fn describe_reserve_backing(backing: &Backing, labels: &AssetLabels) -> String {
     let gateway = |gateway: &Gateway| {
         vec![
             gateway.account.address(),
-            format_point_amount(gateway.attested),
-            format_point_amount(gateway.pending),
+            format_point(gateway.attested),
+            format_point(gateway.pending),
         ]
     };
     let holding = |Valued { listing, value }: &Valued| {
@@ -24,9 +28,9 @@ fn describe_reserve_backing(backing: &Backing, labels: &AssetLabels) -> String {
         };
         vec![
             labels.format_amount(listing.asset, listing.points),
-            format_point_amount(*value),
-            format_point_amount(listing.minted),
-            format_point_amount(listing.ceiling),
+            format_point(*value),
+            format_point(listing.minted),
+            format_point(listing.ceiling),
             format!("{haircut}%"),
             state.into(),
         ]
@@ -39,9 +43,7 @@ fn describe_reserve_backing(backing: &Backing, labels: &AssetLabels) -> String {
     ];
     format!(
         "{}\n{}\n\n{}",
-        format_fields(
-            totals.map(|(name, units)| (name, format!("{} POINT", format_point_amount(units))))
-        ),
+        format_fields(totals.map(|(name, units)| (name, format_point(units)))),
         format_table(
             &["gateway", "attested", "being withdrawn"],
             backing.gateways.iter().map(gateway)
@@ -67,9 +69,10 @@ pub(crate) struct ShownBacking {
     #[serde(flatten)]
     backing: Backing,
     /// The payment gateways that hold reserve money but cannot pay it out, because they are
-    /// suspended, are revoked or no longer have the gateway role.
+    /// suspended, are revoked or no longer have the gateway role, or because their currency has no
+    /// valid exchange rate.
     unreachable: Vec<Gateway>,
-    /// The gateways that hold a foreign currency, valued at its last exchange rate.
+    /// The gateways that hold a foreign currency, valued at the last reports on it.
     foreign: Vec<ForeignGateway>,
 }
 
@@ -81,20 +84,22 @@ pub(super) fn format_money(units: u64, currency: &str) -> String {
     )
 }
 
-fn describe_foreign_funds(all: &[ForeignGateway]) -> String {
+fn describe_foreign_funds(all: &[ForeignGateway], unreachable: &[Gateway]) -> String {
     if all.is_empty() {
         return String::new();
     }
 
     let row = |one: &ForeignGateway| {
+        let is_unreachable = unreachable.iter().any(|other| other.account == one.account);
         let state = match one.gap {
+            0 if is_unreachable => "out of reach".into(),
             0 => "covered".into(),
             gap => format!("{} POINT short; cannot mint", format_point_amount(gap)),
         };
         vec![
             one.account.address(),
             format_money(one.funds.held, &one.funds.currency),
-            format_point_amount(one.value),
+            format_point(one.value),
             state,
         ]
     };
@@ -102,12 +107,20 @@ fn describe_foreign_funds(all: &[ForeignGateway]) -> String {
     format!("\n\n{}", format_table(&columns, all.iter().map(row)))
 }
 
+/// Validators of release 0.4.0 and earlier leave out the gateways whose currency is stale.
+async fn unreachable_gateways(chain: &ChainClient) -> Outcome<Vec<Gateway>> {
+    let query = queries::UnreachableGatewaysAt { at_ms: now_ms() };
+    if let Some(found) = chain.run_query_if_supported(query).await? {
+        return Ok(found);
+    }
+
+    let found = chain.run_query_if_supported(queries::UnreachableGateways {});
+    Ok(found.await?.unwrap_or_default())
+}
+
 pub(super) async fn show_reserve_backing(context: &Context, chain: &ChainClient) -> Outcome {
     let backing = chain.backing().await?;
-    let unreachable = chain
-        .run_query_if_supported(queries::UnreachableGateways {})
-        .await?
-        .unwrap_or_default();
+    let unreachable = unreachable_gateways(chain).await?;
     let foreign = chain
         .run_query_if_supported(queries::ForeignGateways {})
         .await?
@@ -130,7 +143,7 @@ pub(super) async fn show_reserve_backing(context: &Context, chain: &ChainClient)
                 )
             };
             describe_reserve_backing(&shown.backing, &labels)
-                + &describe_foreign_funds(&shown.foreign)
+                + &describe_foreign_funds(&shown.foreign, &shown.unreachable)
                 + &String::from_iter(shown.unreachable.iter().map(warning))
         },
     )
@@ -146,10 +159,10 @@ pub(crate) struct ShownWithdrawal {
 }
 
 fn withdrawal_row(ShownWithdrawal { withdrawal, pays }: &ShownWithdrawal) -> Vec<String> {
-    let amount = format_point_amount(withdrawal.units);
+    let amount = format_point(withdrawal.units);
     let amount = match pays {
         Some(money) => format!(
-            "{} for {amount} POINT",
+            "{} for {amount}",
             format_money(money.units, &money.currency)
         ),
         None => amount,
@@ -158,7 +171,7 @@ fn withdrawal_row(ShownWithdrawal { withdrawal, pays }: &ShownWithdrawal) -> Vec
     vec![
         withdrawal.id.to_string(),
         amount,
-        format_point_amount(withdrawal.fee),
+        format_point(withdrawal.fee),
         format_timestamp(withdrawal.until_ms),
         withdrawal.reference.escape_debug().to_string(),
         withdrawal.holder.address(),

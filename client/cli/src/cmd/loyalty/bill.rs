@@ -13,7 +13,7 @@ pub(crate) struct RefundBillArgs {
     /// The bill's amount, such as 4.50. For a bill in a foreign currency, give the POINT that was paid.
     #[arg(long, value_name = "AMOUNT")]
     total: String,
-    /// The bill was paid in the merchant's own points, which a till gives back. Otherwise finance staff pay POINT.
+    /// The bill was paid in the merchant's own points. Otherwise the refund is in POINT, from the merchant's account.
     #[arg(long)]
     in_points: bool,
     /// The amount to refund, in the unit of --total. [default: all that is left]

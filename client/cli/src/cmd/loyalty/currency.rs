@@ -95,6 +95,15 @@ pub(crate) enum CurrencyCommand {
     /// Draft a decision that lists a foreign currency, or changes its symbol.
     #[command(after_help = "wmall currency list SGD --out decision.bin")]
     List(CurrencyArgs),
+    /// Draft a decision that retires a foreign currency, for example because nobody quotes it any more.
+    #[command(after_help = "wmall currency retire HRK --out decision.bin")]
+    Retire {
+        /// Code of a listed currency.
+        #[arg(value_name = "CODE", value_parser = parse_currency_code)]
+        currency: String,
+        #[command(flatten)]
+        out: DecisionFileArgs,
+    },
     /// Draft a decision that replaces the accounts which post exchange rates.
     #[command(
         after_help = "wmall currency reporters $ACCOUNT $ACCOUNT $ACCOUNT --out decision.bin"
@@ -179,9 +188,12 @@ fn describe_currencies(overview: &Overview) -> String {
         &["reporter", "rates of", "reports"],
         (overview.reporters.iter()).map(|reporter| reporter_row(overview, reporter)),
     );
+    let retired = String::from_iter(
+        (overview.retired.iter()).map(|one| format!("\n{} is retired", one.currency.code)),
+    );
     let symbol = sanitize_for_terminal(&point.symbol);
     format!(
-        "1 POINT is 1 {} ({symbol})\n\n{rates}\n\n{reporters}",
+        "1 POINT is 1 {} ({symbol}){retired}\n\n{rates}\n\n{reporters}",
         point.code
     )
 }
@@ -227,7 +239,9 @@ fn build_report(context: &Context, overview: &Overview, file: &ReferenceRates) -
     for ReportedCurrency { listed, .. } in &overview.foreign {
         let currency = listed.currency.code.clone();
         let Some(price) = file.price(&currency, &point.code) else {
-            context.print_notice(format!("warning: the file has no rate for {currency}"));
+            context.print_notice(format!(
+                "warning: the file has no rate for {currency}; if it is no longer quoted, see `wmall currency retire`"
+            ));
             continue;
         };
 
@@ -278,6 +292,7 @@ pub(crate) async fn run(
             Act::List(args.currency(&fetch_overview(chain).await?)),
             args.out,
         ),
+        CurrencyCommand::Retire { currency, out } => (Act::Retire { currency }, out),
         CurrencyCommand::Reporters { accounts, out, .. } => {
             let accounts = checked_recipient_account_ids(chain, accounts).await?;
             (Act::SetReporters { accounts }, out)

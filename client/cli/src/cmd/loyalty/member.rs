@@ -1,11 +1,11 @@
-//! `wmall member`: manages the consortium's members, through council decisions, and the staff of
-//! merchants.
+//! `wmall member`: manages the consortium's members, through council decisions.
 
 use wmall_chain_runtime::gov::{CLASSES, MemberClass};
-use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
+use wmall_chain_runtime::members::{Act, Member, Role, Status};
 use wmall_chain_runtime::queries;
 
-use super::merchant::{MerchantArg, format_point_amount, parse_point_amount};
+use super::merchant::{MerchantArg, parse_point_amount};
+use super::staff::{self, StaffCommand};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -34,18 +34,6 @@ impl From<MemberRoleArg> for Role {
     }
 }
 
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum StaffRightArg {
-    /// Award, reverse and redeem points, and offer links.
-    Till,
-    /// Move the deposit, dispute statements and manage the shop.
-    Finance,
-    /// Post rates and set the fee mode. Before protocol 4, `finance` does that.
-    Rates,
-    /// All of these, and approve tills. Needs protocol 5.
-    Manager,
-}
-
 #[derive(Debug, Args)]
 pub(crate) struct MemberStatusChangeArgs {
     /// Address of the member, or the symbol of its points.
@@ -63,7 +51,7 @@ pub(crate) enum MemberCommand {
     Admit {
         /// Address or id of the member's account.
         account: Recipient,
-        /// Display name of up to 64 bytes.
+        /// Display name of up to 64 characters.
         #[arg(long)]
         name: String,
         /// Kind of business. Repeatable.
@@ -101,43 +89,6 @@ pub(crate) enum MemberCommand {
     Leave {
         #[command(flatten)]
         execute: ExecuteArgs,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum StaffCommand {
-    /// As a merchant, give a right to a key, or change its limit.
-    #[command(
-        after_help = "wmall member staff set --key shop.key $ACCOUNT --right till --daily-limit 50000"
-    )]
-    Set {
-        /// Address or id of the key's account.
-        account: Recipient,
-        /// What the key may do.
-        #[arg(long)]
-        right: StaffRightArg,
-        /// Limit per day: points moved for `till`, and POINT withdrawn or refunded for `finance` and `manager`.
-        #[arg(long, value_name = "AMOUNT", required_if_eq_any = [("right", "till"), ("right", "finance"), ("right", "manager")])]
-        daily_limit: Option<String>,
-        /// For `manager`: the points that it and the tills that it approves can move per day.
-        #[arg(long, value_name = "POINTS", required_if_eq("right", "manager"))]
-        daily_points: Option<String>,
-        #[command(flatten)]
-        execute: ExecuteArgs,
-    },
-    /// As a merchant, take a key's right away.
-    #[command(after_help = "wmall member staff rm --key shop.key $ACCOUNT")]
-    Rm {
-        /// Address or id of the key's account.
-        account: Recipient,
-        #[command(flatten)]
-        execute: ExecuteArgs,
-    },
-    /// List a merchant's staff, as one validator reports them.
-    #[command(after_help = "wmall member staff ls TEA")]
-    Ls {
-        /// Symbol of the merchant's points, or its address.
-        merchant: MerchantArg,
     },
 }
 
@@ -241,7 +192,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
                 .await;
         }
         MemberCommand::Show { member } => return show_member(context, chain, &member).await,
-        MemberCommand::Staff(command) => return run_staff_command(context, chain, command).await,
+        MemberCommand::Staff(command) => return staff::run(context, chain, command).await,
     };
 
     let account = args.member.resolve_account(chain).await?;
@@ -280,125 +231,5 @@ async fn warn_of_pending_key_replacement(chain: &ChainClient, account: &AccountI
             "warning: the member's new key applies only at {}; {OLD_KEY_RISK_WARNING}",
             format_timestamp(due_ms)
         );
-    }
-}
-
-async fn run_staff_command(
-    context: &Context,
-    chain: &ChainClient,
-    command: StaffCommand,
-) -> Outcome {
-    match command {
-        StaffCommand::Set {
-            account,
-            right,
-            daily_limit,
-            daily_points,
-            execute: args,
-        } => {
-            if daily_points.is_some() && !matches!(right, StaffRightArg::Manager) {
-                return Err(Failure::usage("--daily-points is only for --right manager")
-                    .hint("use --daily-limit"));
-            }
-
-            let account = account.checked_account_id(chain).await?;
-            let daily_limit = daily_limit.unwrap_or_default();
-            let amount = || parse_point_amount(&daily_limit).map_err(Failure::usage);
-            let points = async |text: &str| -> Outcome<u64> {
-                let program = chain.points(&args.load_signing_key()?.account()).await?;
-                parse_amount(text, program.decimals)
-            };
-            let delegate = |right, daily_limit| Act::Delegate {
-                account,
-                right,
-                daily_limit,
-            };
-
-            let act = match right {
-                StaffRightArg::Finance => delegate(Right::Finance, amount()?),
-                StaffRightArg::Rates => delegate(Right::Rates, 0),
-                StaffRightArg::Till => delegate(Right::Till, points(&daily_limit).await?),
-                StaffRightArg::Manager => Act::AppointManager {
-                    account,
-                    daily_amount: amount()?,
-                    daily_points: points(&daily_points.unwrap_or_default()).await?,
-                },
-            };
-            sign_and_send_transaction(context, chain, act.body(), &args).await
-        }
-        StaffCommand::Rm {
-            account,
-            execute: args,
-        } => {
-            sign_and_send_transaction(
-                context,
-                chain,
-                Act::Dismiss {
-                    account: account.checked_account_id(chain).await?,
-                }
-                .body(),
-                &args,
-            )
-            .await
-        }
-        StaffCommand::Ls { merchant } => {
-            let merchant = merchant.resolve_account(chain).await?;
-            // Fall back to `Staff` if the validator does not know the `AllStaff` query.
-            let all: Vec<Staff> = match chain
-                .run_query_if_supported(queries::AllStaff { merchant })
-                .await?
-            {
-                Some(all) => all,
-                None => chain.run_query(queries::Staff { merchant }).await?,
-            };
-
-            let managers = chain
-                .run_query_if_supported(queries::Managers { merchant })
-                .await?
-                .unwrap_or_default();
-            let settings = chain
-                .run_query_if_supported(queries::TillSettings { merchant })
-                .await?
-                .flatten()
-                .unwrap_or_default();
-
-            let has_till = all
-                .iter()
-                .chain(&managers)
-                .any(|staff| staff.right == Right::Till);
-            let decimals = if has_till {
-                chain.points(&merchant).await?.decimals
-            } else {
-                0
-            };
-
-            let today = settings.day_at(wmall_runtime::clock::now_ms());
-            let row = |staff: &Staff| {
-                let show = |units| {
-                    if staff.right == Right::Till {
-                        show_amount(units, decimals)
-                    } else {
-                        format_point_amount(units)
-                    }
-                };
-                let is_manager = managers
-                    .iter()
-                    .any(|manager| manager.account == staff.account);
-                let used = if staff.day >= today { staff.used } else { 0 };
-                vec![
-                    staff.account.address(),
-                    variant_name(staff.right) + if is_manager { " (manager)" } else { "" },
-                    show(staff.daily_limit),
-                    show(used),
-                ]
-            };
-
-            context.format.print(&all, |all| {
-                format_table(
-                    &["account", "right", "daily limit", "used today"],
-                    all.iter().chain(&managers).map(row),
-                )
-            })
-        }
     }
 }

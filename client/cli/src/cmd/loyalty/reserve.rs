@@ -9,9 +9,13 @@ use wmall_client::Trade;
 use super::backing::{format_money, list_withdrawals, show_reserve_backing};
 use super::currency::{only_if_foreign, parse_currency_code};
 use super::exchange::TradeArgs;
+use super::funds::{CorrectionArgs, FundsArgs, RestatementArgs, TransferArgs};
 use super::merchant::{MerchantArg, parse_percent_as_bps, parse_point_amount};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
+
+/// A withdrawal in a foreign currency may cost a hundredth more than the rate that the command has read.
+const WITHDRAWAL_SLIPPAGE_DIVISOR: u64 = 100;
 
 /// The options of a deposit or a withdrawal of money.
 #[derive(Debug, Args)]
@@ -59,24 +63,6 @@ pub(crate) struct WithdrawalArgs {
     money: DepositOrWithdrawalArgs,
 }
 
-/// Returns the withdrawal at this gateway that has already used the reference, if any.
-async fn first_withdrawal(
-    chain: &ChainClient,
-    at: &AccountId,
-    money: &DepositOrWithdrawalArgs,
-) -> Outcome<Option<Act>> {
-    let sender = money.execute.load_signing_key()?.account();
-    let Some(used) = chain.reference(&sender, &money.reference).await? else {
-        return Ok(None);
-    };
-
-    let (_, sent) = chain
-        .receipt_in_block(used.transaction.into(), used.height)
-        .await?;
-    let act = sent.and_then(|sent| Act::of(&sent.unsigned.body));
-    Ok(act.filter(|act| matches!(act, Act::Withdraw { gateway, .. } if gateway == at)))
-}
-
 /// Burns the POINT of a withdrawal. A gateway with a foreign currency also learns what to send.
 async fn pay_withdrawal(
     context: &Context,
@@ -122,109 +108,34 @@ async fn withdraw(context: &Context, chain: &ChainClient, args: WithdrawalArgs) 
                 .hint("`wmall reserve show` lists the gateways with their currencies")
         })?;
         units = rate.cost(money.amount);
-
-        // The rate may have moved, and other POINT under the same reference would be a conflict.
-        if let Some(first) = first_withdrawal(chain, &gateway, &money).await? {
-            return sign_and_send_transaction(context, chain, first.body(), &money.execute).await;
-        }
     }
-    if let Some((listed, amount)) = listed
-        .as_ref()
-        .and_then(|one| Some((one, one.payout(units)?)))
-    {
+    let payout = listed.as_ref().and_then(|listed| listed.payout(units));
+    if let Some((listed, amount)) = listed.as_ref().zip(payout) {
         let pays = sanitize_for_terminal(&listed.currency.show(amount));
+        let cost = format_money(units, "POINT");
         context.print_notice(format!(
-            "note: at the current rate, the gateway pays {pays}"
+            "note: at the current rate, the gateway pays {pays} for {cost}"
         ));
     }
 
-    let act = Act::Withdraw {
-        gateway,
-        units,
-        reference: money.reference,
+    let reference = money.reference;
+    let act = match listed.filter(|_| money.currency.is_some()) {
+        Some(listed) if chain.protocol().await? >= 6 => Act::WithdrawForeign {
+            gateway,
+            money: Money {
+                units: listed.currency.round_down(money.amount),
+                currency: listed.currency.code,
+            },
+            limit: units.saturating_add(units / WITHDRAWAL_SLIPPAGE_DIVISOR),
+            reference,
+        },
+        _ => Act::Withdraw {
+            gateway,
+            units,
+            reference,
+        },
     };
     sign_and_send_transaction(context, chain, act.body(), &money.execute).await
-}
-
-/// Says what a transfer of reserves is worth in the currency of each gateway that has a foreign one.
-async fn print_transferred_money(
-    context: &Context,
-    chain: &ChainClient,
-    gateways: [AccountId; 2],
-    units: u64,
-) {
-    for gateway in gateways {
-        if let Ok(Some(listed)) = chain.gateway_currency(&gateway).await
-            && let Some(rate) = listed.rate
-        {
-            let money = format_money(rate.amount_worth(units), &listed.currency.code);
-            context.print_notice(format!("note: at the current rate, that is {money}"));
-        }
-    }
-}
-
-/// The options of a correction of an attestation.
-#[derive(Debug, Args)]
-pub(crate) struct CorrectionArgs {
-    /// Address of the gateway.
-    gateway: AccountId,
-    /// Reference of the attestation.
-    #[arg(long)]
-    reference: String,
-    /// The amount of POINT that was really paid. It can be 0.
-    #[arg(long, value_parser = parse_point_amount)]
-    amount: u64,
-    /// Confirm that the amount is in POINT, although the gateway holds a foreign currency.
-    #[arg(long)]
-    in_point: bool,
-}
-
-impl CorrectionArgs {
-    /// A correction cannot be undone, so an amount that may be meant in another currency is refused.
-    async fn checked_action(self, chain: &ChainClient) -> Outcome<Act> {
-        let is_ambiguous = self.amount > 0 && !self.in_point;
-        if is_ambiguous && let Ok(Some(funds)) = chain.gateway_funds(&self.gateway).await {
-            let why = format!(
-                "this gateway attests {}, but --amount is in POINT",
-                funds.currency
-            );
-            return Err(Failure::usage(why).hint(
-                "give --amount 0, and attest the right amount under a new reference; or add --in-point",
-            ));
-        }
-
-        Ok(Act::Correct {
-            gateway: self.gateway,
-            reference: self.reference,
-            units: self.amount,
-        })
-    }
-}
-
-/// The options of a change to a gateway's foreign funds.
-#[derive(Debug, Args)]
-pub(crate) struct FundsArgs {
-    /// Amount of the gateway's currency, such as 12.50.
-    #[arg(long, value_parser = parse_point_amount)]
-    amount: u64,
-    /// The gateway's currency.
-    #[arg(long, value_name = "CODE", value_parser = parse_currency_code)]
-    currency: String,
-    /// Your own id for the change. It counts once, so running the command again is safe.
-    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
-    reference: String,
-    #[command(flatten)]
-    execute: ExecuteArgs,
-}
-
-impl FundsArgs {
-    fn into_action(self, build: fn(Money, String) -> Act) -> (Act, ExecuteArgs) {
-        let money = Money {
-            currency: self.currency,
-            units: self.amount,
-        };
-        (build(money, self.reference), self.execute)
-    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -335,17 +246,26 @@ pub(crate) enum ReserveCommand {
     #[command(
         after_help = "wmall reserve transfer $ACCOUNT --amount 5000 --reference wire-1 --key gateway.key --draft move.bin"
     )]
-    Transfer {
-        /// Address of the gateway that receives the money.
-        to: AccountId,
-        /// The POINT that the money backs.
-        #[arg(long, value_parser = parse_point_amount)]
-        amount: u64,
-        /// Your own id for the transfer. It counts once.
-        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
-        reference: String,
+    Transfer(TransferArgs),
+    /// As a gateway, correct your foreign funds to what you really hold, even if that shows a gap.
+    #[command(after_help = "wmall reserve restate --held 1010 --currency SGD --key gateway.key")]
+    Restate {
+        #[command(flatten)]
+        restatement: RestatementArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
+    },
+    /// Draft a council decision that corrects a gateway's foreign funds to what it really holds.
+    #[command(
+        after_help = "wmall reserve overrule-funds $ACCOUNT --held 1010 --currency SGD --out decision"
+    )]
+    OverruleFunds {
+        /// Address of the gateway.
+        gateway: AccountId,
+        #[command(flatten)]
+        restatement: RestatementArgs,
+        #[command(flatten)]
+        out: DecisionFileArgs,
     },
     /// Deposit points in the basket, for new POINT.
     #[command(after_help = "wmall reserve mint --key alice.key TEA --points 1000")]
@@ -363,7 +283,7 @@ pub(crate) enum ReserveCommand {
         #[command(flatten)]
         trade: TradeArgs,
     },
-    /// As its gateway or its recipient, lower a mistaken attestation.
+    /// As its gateway or its recipient, lower a mistaken attestation. A gateway can also correct a top-up or a surplus.
     #[command(
         after_help = "wmall reserve correct $ACCOUNT --reference bank-4711 --amount 500 --key gateway.key"
     )]
@@ -471,29 +391,31 @@ pub(crate) async fn run(
         ReserveCommand::TakeSurplus(args) => {
             args.into_action(|money, reference| Act::TakeSurplus { money, reference })
         }
-        ReserveCommand::Transfer {
-            to,
-            amount: units,
-            reference,
+        ReserveCommand::Transfer(args) => args.into_action(context, chain).await?,
+        ReserveCommand::Restate {
+            restatement,
             execute,
         } => {
-            let from = execute.load_signing_key()?.account();
-            print_transferred_money(context, chain, [from, to], units).await;
-            (
-                Act::Transfer {
-                    to,
-                    units,
-                    reference,
-                },
-                execute,
-            )
+            let gateway = execute.load_signing_key()?.account();
+            (restatement.into_action(chain, gateway).await?, execute)
+        }
+        ReserveCommand::OverruleFunds {
+            gateway,
+            restatement,
+            out,
+        } => {
+            let act = restatement.into_action(chain, gateway).await?;
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Correct {
             correction,
             execute,
-        } => (correction.checked_action(chain).await?, execute),
+        } => {
+            let sender = execute.load_signing_key()?.account();
+            (correction.into_action(chain, Some(sender)).await?, execute)
+        }
         ReserveCommand::Overrule { correction, out } => {
-            let act = correction.checked_action(chain).await?;
+            let act = correction.into_action(chain, None).await?;
             return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Move {

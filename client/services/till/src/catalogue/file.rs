@@ -113,6 +113,8 @@ pub(super) struct CatalogueRow {
     /// Empty to remove the description.
     pub(super) description: Option<String>,
     pub(super) images: Option<Vec<String>>,
+    /// Whether the row comes from a shop platform's export, whose names are shortened to fit.
+    pub(super) is_from_platform: bool,
 }
 
 /// What a catalogue file contains.
@@ -218,6 +220,7 @@ fn parse_row(
         "the limit must be a whole number, or `none`",
     )?;
     let row = CatalogueRow {
+        is_from_platform: false,
         sku: parse_id("SKU", &sku)?.into(),
         price: divide_exactly(
             price,
@@ -338,14 +341,13 @@ pub(super) fn read_catalogue_rows(
         ));
     }
 
+    let platform = Platform::detect(&file).filter(|_| *columns == CatalogueColumns::default());
     let FileRows {
         rows,
         ignored_columns,
-    } = match Platform::detect(&file) {
-        Some(platform) if *columns == CatalogueColumns::default() => {
-            platform.read(file, findings)?
-        }
-        _ => read_own_columns(file, columns, findings)?,
+    } = match platform {
+        Some(platform) => platform.read(file, findings)?,
+        None => read_own_columns(file, columns, findings)?,
     };
 
     let bad = &mut findings.bad_rows;
@@ -390,9 +392,11 @@ pub(super) fn read_catalogue_rows(
     for (line, fields, numbers) in raw {
         let row = parse_row(fields, numbers.map(|number| number.map(|both| both[mark])))
             .map_err(|why| invalid_line_error(line, why, BAD_ROW_HINT));
-        let Some(row) = bad.ok_or_record(row)? else {
+        let Some(mut row) = bad.ok_or_record(row)? else {
             continue;
         };
+        row.is_from_platform = platform.is_some();
+
         match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
             Some((_, first)) if *first == row => totals.duplicates += 1,
             Some((first, _)) => {

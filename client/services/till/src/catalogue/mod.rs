@@ -205,7 +205,19 @@ impl Catalogue {
     ) -> Result<Updated, TillError> {
         self.check(current)?;
         let files = media::upload_media(&self.rows, store, self.directory.as_deref()).await?;
-        let (listings, unchanged) = plan_listings(&self.rows, current, &files)?;
+        let protocol = chain
+            .protocol()
+            .await
+            .map_err(|source| TillError::Listing {
+                line: 1,
+                source: source.into(),
+            })?;
+
+        let mut rows = self.rows.clone();
+        for (_, row) in rows.iter_mut().filter(|(_, row)| row.is_from_platform) {
+            platforms::shorten_names(row, protocol);
+        }
+        let (listings, unchanged) = plan_listings(&rows, current, &files)?;
 
         let changed = listings.len() as u64;
         let mut listings = listings.into_iter().peekable();

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use unicode_normalization::UnicodeNormalization;
 use wmall_chain_api::normalise_id;
 use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE, MAX_VARIANTS};
+use wmall_ledger::{NEWEST_PROTOCOL, name_length};
 
+use super::file::CatalogueRow;
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
 use crate::language::tr;
@@ -139,30 +141,43 @@ impl PlatformRow {
     }
 }
 
-/// Shortens a text for display to at most `max` bytes.
-fn shorten(text: &str, max: usize) -> String {
-    if text.len() <= max {
+/// Shortens a name to the length `max`, as a protocol version counts it.
+fn shorten(text: &str, max: usize, protocol: u16) -> String {
+    if name_length(text, protocol) <= max {
         return text.into();
     }
 
-    format!(
-        "{}…",
-        &text[..text.floor_char_boundary(max - '…'.len_utf8())]
-    )
+    let mut start = String::from_iter(text.chars().take(max));
+    while !start.is_empty() && name_length(&start, protocol) + name_length("…", protocol) > max {
+        start.pop();
+    }
+    start + "…"
 }
 
 /// Shortens the longest of a variant's options first, so that a long colour does not hide the size.
-fn shorten_options(options: &str) -> String {
+fn shorten_options(options: &str, protocol: u16) -> String {
     let cut_to = |max| {
-        let parts = options.split(OPTION_SEPARATOR).map(|one| shorten(one, max));
-        Vec::from_iter(parts).join(OPTION_SEPARATOR)
+        let parts = options.split(OPTION_SEPARATOR);
+        Vec::from_iter(parts.map(|one| shorten(one, max, protocol))).join(OPTION_SEPARATOR)
     };
 
     ('…'.len_utf8()..=MAX_CODE)
         .rev()
         .map(cut_to)
-        .find(|name| name.len() <= MAX_CODE)
-        .unwrap_or_else(|| shorten(options, MAX_CODE))
+        .find(|name| name_length(name, protocol) <= MAX_CODE)
+        .unwrap_or_else(|| shorten(options, MAX_CODE, protocol))
+}
+
+/// Shortens the names of a platform's row further, for a chain that counts their bytes.
+pub(super) fn shorten_names(row: &mut CatalogueRow, protocol: u16) {
+    if let Some(options) = &mut row.variant {
+        *options = shorten_options(options, protocol);
+    }
+    for (name, max) in [(&mut row.name, MAX_TITLE), (&mut row.category, MAX_CODE)] {
+        if let Some(name) = name {
+            *name = shorten(name, max, protocol);
+        }
+    }
 }
 
 /// Shortens an id to the ledger's limit. A hash keeps long ids distinct, and the same in each import.
@@ -347,9 +362,9 @@ impl Platform {
             String::new(),
             String::new(),
             shorten_id(&self.product_code(product)),
-            shorten_options(options),
-            shorten(&product.name, MAX_TITLE),
-            shorten(&category, MAX_CODE),
+            shorten_options(options, NEWEST_PROTOCOL),
+            shorten(&product.name, MAX_TITLE, NEWEST_PROTOCOL),
+            shorten(&category, MAX_CODE, NEWEST_PROTOCOL),
             String::new(),
             text_of_html(&product.description),
             String::new(),

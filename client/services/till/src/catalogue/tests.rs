@@ -320,7 +320,7 @@ fn shopify_export_can_share_skus_and_exceed_the_variant_limit() {
     let skus = std::collections::BTreeSet::from_iter(column(3));
     let names = std::collections::BTreeSet::from_iter(column(4));
     assert_eq!([variants.len(), skus.len(), names.len()], [32; 3]);
-    assert!(names.contains(&Some("A colour whose name is fa… / 2")));
+    assert!(names.contains(&Some("A colour whose name is far … / 2")));
 }
 
 #[test]

@@ -105,6 +105,7 @@ pub(super) async fn read_sales_file(request: &Request, merchant: AccountId) -> R
 
         Ok(json!({
             "totals": export.totals,
+            "not_paid": export.not_paid,
             "problems": Vec::from_iter(problems),
             "warnings": Vec::from_iter(warnings),
             "batches": batches,
@@ -115,7 +116,7 @@ pub(super) async fn read_sales_file(request: &Request, merchant: AccountId) -> R
         .map_err(|why| unavailable("internal", why))?
 }
 
-/// Returns the ledger entries for a batch of sales whose member numbers are hashed.
+/// Returns the ledger entries for a batch of sales whose member numbers are hashed, or what they would do.
 pub(super) async fn plan_sales(
     site: &Site,
     request: &Request,

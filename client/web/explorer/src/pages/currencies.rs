@@ -38,15 +38,19 @@ fn exchange_rate_row(ReportedCurrency { listed, .. }: &ReportedCurrency) -> [Cel
 }
 
 fn foreign_funds_row(visit: &Visit<'_>, gateway: &ForeignGateway) -> [Cell; 5] {
-    let listed = visit.names.currencies.foreign.iter();
-    let currency = listed
-        .map(|one| &one.listed.currency)
-        .find(|currency| currency.code == gateway.funds.currency);
+    let currencies = &visit.names.currencies;
+    let in_use = currencies.foreign.iter().map(|one| &one.listed);
+    let listed = (in_use.chain(&currencies.retired))
+        .find(|listed| listed.currency.code == gateway.funds.currency);
+    let currency = listed.map(|listed| &listed.currency);
+    let rate = listed.and_then(|listed| listed.rate);
 
     [
         visit.names.account_cell(&gateway.account),
         if gateway.gap > 0 {
             badge("underbacked", "danger")
+        } else if gateway.value > 0 && rate.is_none_or(|rate| rate.is_stale(now_ms())) {
+            badge("stale", "danger")
         } else {
             badge("covered", "stable")
         },
@@ -61,7 +65,7 @@ fn foreign_funds_row(visit: &Visit<'_>, gateway: &ForeignGateway) -> [Cell; 5] {
 /// Adds nothing until a foreign currency is listed.
 pub(super) async fn add_currency_sections(visit: &Visit<'_>, page: Document) -> Result<Document> {
     let listed = &visit.names.currencies.foreign;
-    if listed.is_empty() {
+    if listed.is_empty() && visit.names.currencies.retired.is_empty() {
         return Ok(page);
     }
 

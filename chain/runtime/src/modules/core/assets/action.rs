@@ -28,7 +28,7 @@ pub enum Act {
     },
     /// Creates an asset with the sender as its issuer. An `asset-created` event carries the new asset's id.
     Create {
-        /// Display name, 1 to [`MAX_NAME`](wmall_ledger::MAX_NAME) bytes long.
+        /// Display name, 1 to [`MAX_NAME`](wmall_ledger::MAX_NAME) characters long.
         name: String,
         /// Number of decimal places for display, at most 18.
         decimals: u8,

@@ -4,16 +4,19 @@ mod action;
 mod error;
 mod positions;
 
-use wmall_ledger::MAX_NAME;
+use wmall_ledger::{MAX_NAME, name_length};
 
 use self::action::AssetCreated;
 pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
 use self::error::Error;
+use crate::equity::{has_commitment_lapsed, record_commitment};
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::settlement::{Escrow, begin_escrow, end_escrow, move_deposit_cover};
 
 const SCHEDULED_TRANSFERS_ACCOUNT: &str = "scheduled";
+/// The committee behind each scheduled transfer of the foundation. Needs protocol 6.
+const TRANSFER_COMMITTEES: Table<TransactionId, u32> = Table::new(ASSETS_MODULE, "committees");
 
 /// Returns the module account that holds the units of scheduled transfers until they are due.
 pub(crate) fn scheduled_transfers_account() -> AccountId {
@@ -55,7 +58,8 @@ impl Module for AssetsModule {
                 }
             }
             Act::Create { name, decimals } => {
-                if !(1..=MAX_NAME).contains(&name.len()) || decimals > MAX_DECIMALS {
+                let length = name_length(&name, context.protocol());
+                if !(1..=MAX_NAME).contains(&length) || decimals > MAX_DECIMALS {
                     return Err(Code::OutOfBounds.into());
                 }
 
@@ -94,6 +98,8 @@ impl Module for AssetsModule {
                 }
 
                 context.check_account(&to)?;
+                record_commitment(context, &TRANSFER_COMMITTEES, &{ context.id }, at_ms)?;
+
                 let waiting =
                     context.payable_module_account(ASSETS_MODULE, SCHEDULED_TRANSFERS_ACCOUNT);
                 context.transfer((&sender, &waiting), asset, units)?;
@@ -144,7 +150,12 @@ impl Module for AssetsModule {
         if context.is_rule_active(Rule::Freezes) {
             ensure(!context.is_suspended(&context.sender), Fault::Suspended)?;
         }
-        pay_out_scheduled_transfer(context, asset, to, units)
+
+        let sender = context.sender;
+        let has_lapsed =
+            has_commitment_lapsed(context, &sender, &TRANSFER_COMMITTEES, &context.id)?;
+        let payee = if has_lapsed { sender } else { to };
+        pay_out_scheduled_transfer(context, asset, payee, units)
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) const NAME: &str = "issuers";
 pub enum Act {
     /// Creates an asset with the sender as its issuer.
     Create {
-        /// Display name: 1 to [`MAX_NAME`](wmall_ledger::MAX_NAME) bytes, without control characters.
+        /// Display name: 1 to [`MAX_NAME`](wmall_ledger::MAX_NAME) characters, without control characters.
         name: String,
         /// Number of decimal places for display, at most [`MAX_DECIMALS`](crate::assets::MAX_DECIMALS).
         decimals: u8,

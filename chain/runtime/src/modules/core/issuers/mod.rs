@@ -63,14 +63,14 @@ impl Module for IssuersModule {
                 decimals,
                 terms,
             } => {
-                let is_valid_name = is_valid_text(&name, MAX_NAME);
-                if !is_valid_name || decimals > MAX_DECIMALS || terms.cap == Some(0) {
-                    let reason = format!(
-                        "an asset needs a name of 1 to {MAX_NAME} bytes without control characters, at most \
-                         {MAX_DECIMALS} decimals, and a cap above 0 if it has one"
-                    );
-                    return Err(context.reject(Code::OutOfBounds, reason).into());
-                }
+                let is_valid = is_valid_name(&name, MAX_NAME, context.protocol())
+                    && decimals <= MAX_DECIMALS
+                    && terms.cap != Some(0);
+                let rule = format!(
+                    "an asset needs a name of 1 to {MAX_NAME} characters on one line, at most \
+                     {MAX_DECIMALS} decimals, and a cap above 0 if it has one"
+                );
+                require_name(context, is_valid, &rule)?;
 
                 let asset = context
                     .create_asset(name, decimals, context.sender)

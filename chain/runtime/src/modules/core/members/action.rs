@@ -68,6 +68,16 @@ pub enum Act {
         merchant: AccountId,
         settings: TillSettings,
     },
+    /// Like `SetTill`, and lets the till refund `daily_refunds` units of POINT a day from the
+    /// merchant's account.
+    ApproveTill {
+        merchant: AccountId,
+        account: AccountId,
+        #[serde(with = "Decimal")]
+        daily_points: u64,
+        #[serde(with = "Decimal")]
+        daily_refunds: u64,
+    },
 }
 
 impl Act {
@@ -137,6 +147,17 @@ impl Action for Act {
                 daily_limit: Some(units),
             } => say!("[Approve|Approved] the till {account}", account)
                 .note("daily_limit", describe_merchant_points(merchant, units)),
+            Self::ApproveTill {
+                merchant,
+                account,
+                daily_points,
+                daily_refunds,
+            } => say!("[Approve|Approved] the till {account}", account)
+                .note(
+                    "daily_limit",
+                    describe_merchant_points(merchant, daily_points),
+                )
+                .note("daily_refunds", describe_point_amount(daily_refunds)),
             Self::SetTillSettings { merchant, .. } => {
                 say!("Set the till settings of {merchant}", merchant)
             }
@@ -180,6 +201,9 @@ impl Action for Act {
             | Self::Sponsor { account, .. } => vec![account],
             Self::SetTill {
                 merchant, account, ..
+            }
+            | Self::ApproveTill {
+                merchant, account, ..
             } => vec![merchant, account],
             Self::Leave => Vec::new(),
         }
@@ -196,6 +220,7 @@ impl Action for Act {
             } => 4,
             Self::SetDataProvider { .. } => 4,
             Self::AppointManager { .. } | Self::SetTill { .. } | Self::SetTillSettings { .. } => 5,
+            Self::ApproveTill { .. } => 6,
             Self::Admit { roles, .. } if roles.iter().any(is_new) => 3,
             _ => 2,
         }

@@ -2,7 +2,7 @@
 
 mod migration;
 
-use wmall_ledger::PERMITS;
+use wmall_ledger::{ALLOWANCE, PERMITS};
 
 pub(crate) use self::migration::Migration;
 pub(super) use self::migration::migrate;
@@ -13,8 +13,8 @@ use super::parameters::SPONSOR_QUOTA;
 use super::state::{
     DAILY_SPONSORED_UNITS, DEPARTURE_TIMES_MS, LAST_MEMBER_ID, MANAGERS, MAX_MEMBER_NAME,
     MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, Member,
-    PERMIT_GRANT_COUNTS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
-    TILL_APPROVERS,
+    PERMIT_GRANT_COUNTS, REFUND_LIMITS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS,
+    Staff, Status, TILL_APPROVERS,
 };
 use crate::framework::positions::all::first_debt;
 use crate::modules::prelude::*;
@@ -93,6 +93,11 @@ pub(crate) fn refill_allowance(context: &mut Context<'_, '_>, account: AccountId
     call_module(context, MEMBERS_MODULE, &Request::Refill(account))
 }
 
+/// Refills the sender's allowance, as far as its daily quota as a sponsor allows.
+pub(crate) fn refill_sender_allowance(context: &mut Context<'_, '_>) -> Outcome {
+    call_module(context, MEMBERS_MODULE, &Request::RefillOwn)
+}
+
 /// A request from another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
@@ -102,6 +107,7 @@ pub(super) enum Request {
         units: u64,
     },
     Refill(AccountId),
+    RefillOwn,
 }
 
 /// Gives an account a permit to use a restricted chain without fees. The permit is reference
@@ -192,6 +198,23 @@ pub(super) fn sponsor_allowance(
     Ok(())
 }
 
+pub(super) fn refill_own_allowance(context: &mut Context<'_, '_>) -> Outcome {
+    let account = context.sender;
+    let today = context.time.0 / DAY_MS;
+    let used = context
+        .get(&DAILY_SPONSORED_UNITS, &account)
+        .filter(|(day, _)| *day == today)
+        .map_or(0, |(_, used)| used);
+
+    let quota_left = context.parameter(&SPONSOR_QUOTA).saturating_sub(used);
+    let units = context.parameter(&ALLOWANCE).min(quota_left);
+    let granted = context.grant_allowance(&account, units)?;
+
+    let used = used.saturating_add(granted);
+    context.put(&DAILY_SPONSORED_UNITS, &account, &(today, used));
+    Ok(())
+}
+
 fn are_staff_permits_withdrawn(context: &Context<'_, '_>, member: &Member) -> bool {
     context.is_rule_active(Rule::Suspensions)
         && context
@@ -244,10 +267,10 @@ fn save_member(context: &mut Context<'_, '_>, member: Member) -> Outcome {
 }
 
 pub(super) fn admit_member(context: &mut Context<'_, '_>, mut member: Member) -> Outcome {
-    require(
+    require_name(
         context,
-        is_valid_text(&member.name, MAX_MEMBER_NAME),
-        "a member's name has 1 to 64 bytes, without control characters",
+        is_valid_name(&member.name, MAX_MEMBER_NAME, context.protocol()),
+        "a member's name has 1 to 64 characters, on one line",
     )?;
 
     member.roles.sort_by_key(|role| *role as u8);
@@ -412,6 +435,10 @@ pub(super) fn grant_staff_right(
         grant_permit(context, &account)?;
     }
 
+    if right != Right::Till && context.is_rule_active(Rule::StaffRefunds) {
+        context.delete(&REFUND_LIMITS, &merchant.staff_table_key(&account));
+    }
+
     let (day, used) = known
         .filter(|known| known.right == right)
         .map_or((0, 0), |known| (known.day, known.used));
@@ -454,6 +481,9 @@ pub(super) fn dismiss_staff(
     if context.is_rule_active(Rule::Managers) {
         context.delete(&MANAGERS, &merchant.staff_table_key(&account));
         context.delete(&TILL_APPROVERS, &merchant.staff_table_key(&account));
+    }
+    if context.is_rule_active(Rule::StaffRefunds) {
+        context.delete(&REFUND_LIMITS, &merchant.staff_table_key(&account));
     }
     if context.is_rule_active(Rule::KeyHistory) {
         context.put(

@@ -6,7 +6,8 @@
 use super::error::Error;
 use super::execute::{dismiss_staff, grant_staff_right, require_active_member};
 use super::state::{
-    MANAGERS, MAX_STAFF, Member, Right, Role, STAFF_BY_MERCHANT, Staff, TILL_APPROVERS,
+    MANAGERS, MAX_STAFF, Member, REFUND_LIMITS, Right, Role, STAFF_BY_MERCHANT, Staff,
+    TILL_APPROVERS,
 };
 use crate::modules::prelude::*;
 
@@ -58,6 +59,15 @@ pub(super) fn appoint_manager(
     Ok(())
 }
 
+/// Makes a till independent of the manager that approved it. A refund limit that a manager has set
+/// ends too, because that manager's own limit no longer bounds it.
+fn clear_approver(context: &mut Context<'_, '_>, till: &Position) {
+    if context.is_rule_active(Rule::StaffRefunds) && context.get(&TILL_APPROVERS, till).is_some() {
+        context.delete(&REFUND_LIMITS, till);
+    }
+    context.delete(&TILL_APPROVERS, till);
+}
+
 /// Makes an account ordinary staff of the merchant. If it is a manager, its tills are removed.
 pub(super) fn end_management(
     context: &mut Context<'_, '_>,
@@ -68,7 +78,7 @@ pub(super) fn end_management(
         return Ok(());
     }
 
-    context.delete(&TILL_APPROVERS, &merchant.staff_table_key(account));
+    clear_approver(context, &merchant.staff_table_key(account));
     if merchant.find_manager(context, account).is_none() {
         return Ok(());
     }
@@ -112,9 +122,31 @@ pub(super) fn set_till(
 
     let approver = context.sender;
     if approver == merchant.account {
-        context.delete(&TILL_APPROVERS, &position);
+        clear_approver(context, &position);
     } else {
         context.put(&TILL_APPROVERS, &position, &approver);
     }
     grant_staff_right(context, &merchant, account, Right::Till, daily_limit)
+}
+
+/// Sets the POINT that an approved till may refund per day. Today's refunds count towards it.
+pub(super) fn set_refund_limit(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    account: AccountId,
+    daily_limit: u64,
+) -> Outcome {
+    let position = authorize_manager(context, merchant)?.staff_table_key(&account);
+    let known = context.get(&REFUND_LIMITS, &position);
+    let (day, used) = known.map_or((0, 0), |known| (known.day, known.used));
+
+    let limit = Staff {
+        account,
+        right: Right::Finance,
+        daily_limit,
+        day,
+        used,
+    };
+    context.put(&REFUND_LIMITS, &position, &limit);
+    Ok(())
 }

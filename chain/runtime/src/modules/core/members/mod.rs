@@ -15,11 +15,14 @@ use wmall_ledger::council;
 
 pub use self::action::Act;
 use self::action::{Event, NAME};
+pub use self::daily_limits::LimitsLeft;
+pub(crate) use self::daily_limits::daily_limit_left;
 pub(crate) use self::error::Error;
 use self::execute::{Request, admit_member, dismiss_staff, grant_staff_right, set_status};
 pub(crate) use self::execute::{
     authorize_merchant_or_staff, charge_daily_limit, inactive_members, is_frozen, is_suspended,
-    refill_allowance, require_active_member, require_member, require_sender_is_active_member,
+    refill_allowance, refill_sender_allowance, require_active_member, require_member,
+    require_sender_is_active_member,
 };
 use self::query::Query;
 pub use self::query::{Offices, offices};
@@ -94,6 +97,15 @@ impl Module for MembersModule {
                 account,
                 daily_limit,
             } => managers::set_till(context, &merchant, account, daily_limit),
+            Act::ApproveTill {
+                merchant,
+                account,
+                daily_points,
+                daily_refunds,
+            } => {
+                managers::set_till(context, &merchant, account, Some(daily_points))?;
+                managers::set_refund_limit(context, &merchant, account, daily_refunds)
+            }
             Act::SetTillSettings { merchant, settings } => {
                 managers::authorize_manager(context, &merchant)?;
                 settings.save(context, &merchant)
@@ -120,8 +132,8 @@ impl Module for MembersModule {
         }
     }
 
-    /// Handles the requests that other modules send through `charge_daily_limit` and
-    /// `refill_allowance`.
+    /// Handles the requests that other modules send through `charge_daily_limit`,
+    /// `refill_allowance` and `refill_sender_allowance`.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
@@ -140,6 +152,7 @@ impl Module for MembersModule {
                 context.grant_allowance(&account, context.parameter(&wmall_ledger::ALLOWANCE))?;
                 Ok(())
             }
+            Request::RefillOwn => execute::refill_own_allowance(context),
         }
     }
 

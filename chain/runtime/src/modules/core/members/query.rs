@@ -4,11 +4,12 @@ use wmall_ledger::{
     FREEZES, Freeze, KEY_RETIREMENT_TIMES, PERMITS, RESTRICTED, SUSPENDED, council,
 };
 
+use super::daily_limits::{LimitsLeft, read_limits_left};
 use super::settings::{TILL_SETTINGS, TillSettings};
 use super::state::{
     MANAGERS, MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS,
-    Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff,
-    Status,
+    Member, PERMIT_GRANT_COUNTS, REFUND_LIMITS, Right, Role, STAFF_BY_MERCHANT,
+    STAFF_DISMISSAL_TIMES_MS, Staff, Status,
 };
 use crate::framework::positions::OpenPositions;
 use crate::framework::positions::all::open_positions_of;
@@ -62,6 +63,14 @@ pub(crate) enum Query {
     Managers(AccountId),
     /// The settings of a merchant's tills, if it has saved any.
     TillSettings(AccountId),
+    /// The tills of a merchant that may refund POINT, each with its daily limit in POINT.
+    RefundLimits(AccountId),
+    /// What a staff key can still move on the merchant's day at a time. Null for the merchant's own key.
+    LimitsLeft {
+        merchant: AccountId,
+        account: AccountId,
+        at_ms: u64,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -78,6 +87,7 @@ pub(crate) enum Response {
     Frozen(Vec<AccountId>),
     Chains(Vec<String>),
     TillSettings(Option<TillSettings>),
+    LimitsLeft(Option<LimitsLeft>),
 }
 
 /// An account's staff and governance roles.
@@ -159,6 +169,10 @@ impl ModuleQuery for Query {
             | Self::TillSettings(_)
             | Self::Frozen => Audience::Everyone,
             Self::Managers(account)
+            | Self::RefundLimits(account)
+            | Self::LimitsLeft {
+                merchant: account, ..
+            }
             | Self::AllStaff(account)
             | Self::Positions { account, .. }
             | Self::Staff(account)
@@ -225,6 +239,14 @@ impl ModuleQuery for Query {
                 Response::Staff(list_staff(state, &STAFF_BY_MERCHANT, &merchant)?)
             }
             Self::Managers(merchant) => Response::Staff(list_staff(state, &MANAGERS, &merchant)?),
+            Self::RefundLimits(merchant) => {
+                Response::Staff(list_staff(state, &REFUND_LIMITS, &merchant)?)
+            }
+            Self::LimitsLeft {
+                merchant,
+                account,
+                at_ms,
+            } => Response::LimitsLeft(read_limits_left(state, &merchant, &account, at_ms)?),
             Self::TillSettings(merchant) => {
                 Response::TillSettings(state.get(&TILL_SETTINGS, &merchant)?)
             }

@@ -3,7 +3,7 @@
 use super::error::Error;
 use crate::modules::prelude::*;
 
-/// Maximum length of a member's name in bytes.
+/// Maximum length of a member's name in characters.
 pub const MAX_MEMBER_NAME: usize = 64;
 /// Maximum number of staff keys per merchant.
 pub const MAX_STAFF: usize = 256;
@@ -81,7 +81,7 @@ pub enum Status {
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "StaffRight")]
 pub enum Right {
-    /// Award, reverse and redeem points, and offer links.
+    /// Award, reverse and redeem points, offer links, and refund bills.
     Till,
     /// Move the deposit, dispute statements, manage the shop's catalogue, refund orders, and refund
     /// bills that were paid in POINT. Before protocol 4, also post rates.
@@ -168,7 +168,7 @@ pub struct Staff {
     /// What it may do.
     pub right: Right,
     /// The most that this staff key may move per day. With the right `till` this counts units
-    /// of the merchant's loyalty points, and with `finance` it counts units of POINT withdrawn.
+    /// of the merchant's loyalty points, and with `finance` it counts units of POINT withdrawn or refunded.
     #[serde(with = "Decimal")]
     pub daily_limit: u64,
     /// The day on which the key last used part of its daily limit, in days since the Unix epoch.
@@ -185,3 +185,7 @@ pub(super) const MANAGERS: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "
 /// The manager that approved a till, by the till's position in `STAFF_BY_MERCHANT`. Needs protocol 5.
 pub(super) const TILL_APPROVERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "till-approvers");
+/// The POINT that each till may refund per day, by the till's position in `STAFF_BY_MERCHANT`. Each
+/// entry has the right `finance`. Needs protocol 6.
+pub(super) const REFUND_LIMITS: Table<Position, Staff> =
+    Table::new(MEMBERS_MODULE, "refund-limits");

@@ -5,7 +5,10 @@ use wmall_ledger::HoldTerms;
 use super::action::{Act, Event, NAME, content_hash};
 use super::error::Error;
 use super::parameters::MAX_HOLD_DAYS;
-use super::state::{INVALID_REFERENCE_MESSAGE, MAX_REFERENCE, REFERENCES, Referenced};
+use super::state::{
+    HOLD_COMMITTEES, INVALID_REFERENCE_MESSAGE, MAX_REFERENCE, REFERENCES, Referenced,
+};
+use crate::equity::{self, has_commitment_lapsed, record_commitment};
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
@@ -53,14 +56,21 @@ pub(super) fn execute_payment_action(
 
             let until_ms = context.time.plus(duration_ms).0;
             begin_escrow(context, asset, Escrow { units, until_ms })?;
-            return Ok(Some(context.place_hold(HoldTerms {
+            let hold = context.place_hold(HoldTerms {
                 payer: sender,
                 payee: to,
                 asset,
                 units,
                 until_ms,
-            })?));
+            })?;
+            record_commitment(context, &HOLD_COMMITTEES, &hold, until_ms)?;
+            return Ok(Some(hold));
         }
+        Act::Capture { hold, .. } if has_hold_lapsed(context, hold)? => {
+            return Err(equity::Error::TermEnded.into());
+        }
+        // Anyone may return the funds of a hold that can no longer be captured.
+        Act::Void { hold } if has_hold_lapsed(context, hold)? => void_hold(context, hold)?,
         // Normally only the payee may cancel a hold. The payer may too if it is a suspended member,
         // so that it can recover funds that a thief reserved with its key. The stolen key is locked
         // out, so only a replacement key from the council can send this action.
@@ -105,6 +115,21 @@ pub(super) fn execute_payment_action(
     }
 
     Ok(None)
+}
+
+/// Whether an earlier committee of the foundation has placed a hold.
+fn has_hold_lapsed(context: &Context<'_, '_>, hold: u64) -> Outcome<bool> {
+    if !context.is_rule_active(Rule::TermEndsPayments) {
+        return Ok(false);
+    }
+
+    let payer = context.hold(hold)?.payer;
+    Ok(has_commitment_lapsed(
+        context,
+        &payer,
+        &HOLD_COMMITTEES,
+        &hold,
+    )?)
 }
 
 fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {

@@ -2,6 +2,8 @@
 
 use super::Act;
 use super::PaymentsModule;
+use super::state::HOLD_COMMITTEES;
+use crate::equity::has_commitment_lapsed;
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use wmall_ledger::{HOLDS, held};
@@ -14,7 +16,13 @@ impl Positions for PaymentsModule {
         for (Position(id), wmall_ledger::Hold { terms, .. }) in holds {
             let hold = id as u64;
             let description = message!("Hold {hold} for {to}", hold, to = terms.payee);
-            let void = listing.action_if_frozen(&terms.payer, Act::Void { hold }.body());
+            let void = Act::Void { hold }.body();
+            let void =
+                if has_commitment_lapsed(&listing.state, &terms.payer, &HOLD_COMMITTEES, &hold)? {
+                    Some(void)
+                } else {
+                    listing.action_if_frozen(&terms.payer, void)
+                };
 
             let position = OpenPosition::new(description, terms.asset, terms.units)
                 .mark_as_outgoing()

@@ -9,6 +9,8 @@ pub const MAX_REFERENCE: usize = 128;
 /// The references that have been used, by sender and text.
 pub const REFERENCES: Table<(AccountId, String), Referenced> =
     Table::new(PAYMENTS_MODULE, "references");
+/// The committee behind each hold of the foundation. Needs protocol 6.
+pub(super) const HOLD_COMMITTEES: Table<u64, u32> = Table::new(PAYMENTS_MODULE, "committees");
 pub(crate) const INVALID_REFERENCE_MESSAGE: &str =
     "a reference has 1 to 128 bytes, without control characters";
 

@@ -1,6 +1,7 @@
 //! The foundation's committee, its term and its chair. Terms need protocol 5.
 
 use super::action::{Committee, Due};
+use super::commitments::{COMMITTEE_START_MS, end_commitments};
 use super::error::Error;
 use super::parameters::{GRACE, TERM};
 use super::state::{COMMITTEE_TERM, Chair, CommitteeTerm};
@@ -24,9 +25,17 @@ fn set_foundation_keys(
     context: &mut Context<'_, '_>,
     Committee { keys, threshold }: Committee,
 ) -> Outcome {
+    end_commitments(context);
     context
         .set_keys_of_pot(FOUNDATION_ACCOUNT, keys, threshold)
         .map_err(|_| Code::BadKeys.into())
+}
+
+fn install_committee(context: &mut Context<'_, '_>, committee: Committee) -> Outcome {
+    if context.is_rule_active(Rule::TermEndsPayments) {
+        context.put(&COMMITTEE_START_MS, &(), &{ context.time.0 });
+    }
+    set_foundation_keys(context, committee)
 }
 
 /// Replaces the committee. Once a committee has had a term, each later one has a term too.
@@ -36,7 +45,7 @@ pub(super) fn set_foundation_committee(
 ) -> Outcome {
     match load_term(context) {
         Some(_) => start_term(context, committee),
-        None => set_foundation_keys(context, committee),
+        None => install_committee(context, committee),
     }
 }
 
@@ -68,7 +77,7 @@ pub(super) fn start_term(context: &mut Context<'_, '_>, committee: Committee) ->
         &(),
         encode(&Due::EndTerm),
     );
-    set_foundation_keys(context, committee)
+    install_committee(context, committee)
 }
 
 /// Gives the foundation a key whose secret nobody knows, so that nobody signs for it in any role.

@@ -34,4 +34,11 @@ errors! {
     AboveChairLimit = 1309, "above_chair_limit",
         "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL",
         "wait for the next UTC day, or have the committee sign the payment";
+    BeyondTerm = 1310, "beyond_term",
+        "a committee's holds and scheduled transfers must end within its term and grace period",
+        "choose an earlier time; `wmall equity term` shows the end",
+        { end: Part } => "the committee's holds and scheduled transfers must end before {end}";
+    TermEnded = 1311, "term_ended",
+        "the committee that placed this hold is no longer in office",
+        "ask the foundation's present committee for the payment";
 }

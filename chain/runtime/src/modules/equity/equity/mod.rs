@@ -1,6 +1,7 @@
 //! The equity module: creates WMALL, releases its allocations, pays dividends, and keeps the treasury.
 
 mod action;
+mod commitments;
 mod committee;
 mod error;
 mod execute;
@@ -15,6 +16,7 @@ use wmall_ledger::council;
 
 use self::action::Due;
 pub use self::action::{Act, Beneficiaries, Committee};
+pub(crate) use self::commitments::{COMMITTEE_START_MS, has_commitment_lapsed, record_commitment};
 pub(crate) use self::committee::check_may_change_keys;
 #[doc(hidden)]
 pub use self::committee::ending_term;

@@ -74,6 +74,9 @@ pub enum Act {
     },
     /// The council replaces the reserved seats and the stake of a class.
     SetClassTerms(ClassTerms),
+    /// The council removes from all open votes the ballots of consumers without a valid certificate.
+    /// It takes effect without the usual delay.
+    Recount,
 }
 
 impl Act {
@@ -147,6 +150,7 @@ impl Action for Act {
                     describe_wmall_amount
                 )
             ),
+            Self::Recount => say!("[Recount|Recounted] the consumers' ballots"),
             Self::Retire => say!("[Retire|Retired] as a candidate"),
             Self::Follow(Node { address, .. }) => {
                 say!("[Add|Added] a follower at {address}", address)
@@ -202,6 +206,7 @@ impl Action for Act {
                 | Self::SetVoterIssuer { .. }
                 | Self::SetClass { .. }
                 | Self::SetClassTerms(_)
+                | Self::Recount
         )
         .then_some(Electorate::Seats)
     }
@@ -210,6 +215,7 @@ impl Action for Act {
         match self {
             Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. } => 4,
             Self::SetVoterIssuer { .. } | Self::SetClass { .. } | Self::SetClassTerms(_) => 5,
+            Self::Recount => 6,
             _ => 0,
         }
     }
@@ -217,7 +223,7 @@ impl Action for Act {
     fn is_protective(&self) -> bool {
         matches!(
             self,
-            Self::Cancel { .. } | Self::SetVoterIssuer { issuer: None }
+            Self::Cancel { .. } | Self::SetVoterIssuer { issuer: None } | Self::Recount
         )
     }
 

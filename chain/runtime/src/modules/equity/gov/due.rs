@@ -19,4 +19,8 @@ pub(crate) enum Due {
         proposal: u64,
         due_ms: u64,
     },
+    /// Checks a page of the consumers' ballots, starting at this position.
+    Recount {
+        from: u128,
+    },
 }

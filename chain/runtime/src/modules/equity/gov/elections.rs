@@ -11,6 +11,7 @@ use super::due::Due;
 use super::error::Error;
 use super::locks::{self, BallotOwner, Lock};
 use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
+use super::recount::{self, Vote};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
 
@@ -108,11 +109,14 @@ pub(super) fn cast_election_ballot(
         .into_iter()
         .filter(|candidate| !candidate.is_retiring);
     let mut votes = BTreeMap::from_iter(standing.map(|candidate| (candidate.member, 0u64)));
+    let owner = locks::ballot_owner(context, election.from_ms)?;
     let BallotOwner {
         voter,
         weight,
         is_consumer,
-    } = locks::ballot_owner(context, election.from_ms)?;
+    } = owner;
+    recount::log_ballot(context, Vote::Election, election.until_ms, &owner);
+
     let earlier = context
         .get(&LAST_BALLOT_BY_VOTER, &voter)
         .filter(|(number, ..)| *number == election.number);
@@ -195,6 +199,33 @@ fn replace_consumer_ballot(
         votes: votes.into_iter().filter(|(_, sum)| *sum > 0).collect(),
     };
     context.put(&CONSUMER_VOTES, &(), &part);
+}
+
+/// Takes one consumer's ballot out of the open election.
+pub(super) fn remove_consumer_ballot(context: &mut Context<'_, '_>, voter: &AccountId) {
+    let mut election = context.get(&ELECTION, &()).unwrap_or_default();
+    let ballot = context.get(&LAST_BALLOT_BY_VOTER, voter);
+    let Some((_, weight, chosen)) = ballot.filter(|(number, ..)| *number == election.number) else {
+        return;
+    };
+
+    for (member, sum) in &mut election.votes {
+        if chosen.contains(member) {
+            *sum = sum.saturating_sub(weight);
+        }
+    }
+    election.votes.retain(|(_, sum)| *sum > 0);
+    context.put(&ELECTION, &(), &election);
+
+    let turnout = context.get(&ELECTION_TURNOUT_WEIGHT, &()).unwrap_or(0);
+    context.put(
+        &ELECTION_TURNOUT_WEIGHT,
+        &(),
+        &turnout.saturating_sub(weight),
+    );
+
+    replace_consumer_ballot(context, election.number, [(weight, &chosen), (0, &[])]);
+    context.delete(&LAST_BALLOT_BY_VOTER, voter);
 }
 
 /// Takes the consumers' ballots out of the open election. Unlike a proposal, an election cannot be

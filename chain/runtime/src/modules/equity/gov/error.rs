@@ -62,4 +62,10 @@ errors! {
     TooManyConsumerBallots = 1618, "too_many_consumer_ballots",
         "consumers have already cast 512 different ballots in this poll",
         "cast a ballot that another consumer has cast, such as a single option";
+    RivalElected = 1619, "rival_elected",
+        "another committee took office after this proposal was made",
+        "propose the committee again, to replace the one in office";
+    IssuerNotRestored = 1620, "issuer_not_restored",
+        "a recount needs a voters' issuer that is not frozen, and has registered its key",
+        "the council lifts the freeze, and the issuer registers its new key and certifies its voters again";
 }

@@ -225,6 +225,7 @@ pub(crate) fn has_been_consumer(
 }
 
 /// The voter for which the sender casts a ballot.
+#[derive(Clone, Copy)]
 pub(super) struct BallotOwner {
     /// The id of the sender's controlling group, or else its own.
     pub(super) voter: AccountId,

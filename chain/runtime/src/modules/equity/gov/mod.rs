@@ -14,6 +14,7 @@ mod polls;
 mod positions;
 mod proposals;
 mod query;
+mod recount;
 mod roll_call;
 pub(crate) mod rotation;
 
@@ -88,6 +89,7 @@ impl Module for Gov {
                 }
                 Ok(())
             }
+            Act::Recount => recount::start_recount(context),
             Act::SetClass { member, class } => classes::set_class(context, &member, class),
             Act::SetClassTerms(terms) => classes::set_class_terms(context, terms),
             Act::Lock { units } => change_locked_amount(context, units),
@@ -145,6 +147,7 @@ impl Module for Gov {
             Due::CloseElection => elections::close_election(context),
             Due::Tally(id) => proposals::tally_proposal_votes(context, id)?,
             Due::Enact(id) => proposals::execute_proposal(context, id)?,
+            Due::Recount { from } => recount::recount_page(context, from)?,
             Due::Review { proposal, due_ms } => {
                 proposals::mark_failed_unless_executed(context, proposal, due_ms)?
             }

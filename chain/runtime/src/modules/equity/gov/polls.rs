@@ -6,8 +6,8 @@ use crate::contracts::{self, CODE, approved_script, run_script};
 use crate::modules::prelude::*;
 
 const MAX_POLL_OPTIONS: usize = 9;
-/// Maximum length of an option, and of a ballot, in bytes.
-const MAX_OPTION_OR_BALLOT_BYTES: usize = 64;
+const MAX_OPTION_CHARACTERS: usize = 64;
+const MAX_BALLOT_BYTES: usize = 64;
 /// The most ballots that a script will count. A poll that receives more fails as a whole, because
 /// rejecting only the late ballots would favour the early voters.
 const MAX_BALLOTS: usize = 1000;
@@ -70,14 +70,14 @@ pub(super) fn open_poll(
         && std::collections::BTreeSet::from_iter(
             options
                 .iter()
-                .filter(|text| is_valid_text(text, MAX_OPTION_OR_BALLOT_BYTES)),
+                .filter(|text| is_valid_name(text, MAX_OPTION_CHARACTERS, context.protocol())),
         )
         .len()
             == options.len();
-    require(
+    require_name(
         context,
         is_valid,
-        "a poll has 2 to 9 different options, of 1 to 64 bytes each",
+        "a poll has 2 to 9 different options, of 1 to 64 characters each",
     )?;
 
     context.put(
@@ -116,7 +116,7 @@ impl Poll {
     ) -> Outcome {
         require(
             context,
-            is_valid_text(&ballot, MAX_OPTION_OR_BALLOT_BYTES),
+            is_valid_text(&ballot, MAX_BALLOT_BYTES),
             "a ballot has 1 to 64 bytes, without control characters",
         )?;
 
@@ -173,15 +173,7 @@ impl Poll {
         BallotOwner { voter, weight, .. }: BallotOwner,
         ballot: String,
     ) -> Outcome {
-        if let Some((place, earlier)) = context.get(&CONSUMER_BALLOTS, &(proposal, voter)) {
-            let at = ballot_table_key(proposal, place);
-            let (sum, text) = context.get(&BALLOTS, &at).unwrap_or_default();
-            if sum == earlier {
-                free_shared_ballot(context, proposal, place, &text);
-            }
-            context.put(&BALLOTS, &at, &(sum.saturating_sub(earlier), text));
-            self.turnout = self.turnout.saturating_sub(earlier);
-        }
+        self.subtract_consumer_ballot(context, proposal, voter);
 
         let place = self.shared_ballot_index(context, proposal, &ballot)?;
         let at = ballot_table_key(proposal, place);
@@ -191,6 +183,36 @@ impl Poll {
         context.put(&BALLOTS, &at, &(add_checked(others, weight)?, ballot));
         context.put(&CONSUMER_BALLOTS, &(proposal, voter), &(place, weight));
         Ok(())
+    }
+
+    fn subtract_consumer_ballot(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        voter: AccountId,
+    ) {
+        let Some((place, weight)) = context.get(&CONSUMER_BALLOTS, &(proposal, voter)) else {
+            return;
+        };
+
+        let at = ballot_table_key(proposal, place);
+        let (sum, text) = context.get(&BALLOTS, &at).unwrap_or_default();
+        if sum == weight {
+            free_shared_ballot(context, proposal, place, &text);
+        }
+        context.put(&BALLOTS, &at, &(sum.saturating_sub(weight), text));
+        self.turnout = self.turnout.saturating_sub(weight);
+    }
+
+    pub(super) fn remove_consumer_ballot(
+        mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        voter: AccountId,
+    ) {
+        self.subtract_consumer_ballot(context, proposal, voter);
+        context.delete(&CONSUMER_BALLOTS, &(proposal, voter));
+        context.put(&POLLS, &Position(proposal.into()), &self);
     }
 
     fn shared_ballot_index(

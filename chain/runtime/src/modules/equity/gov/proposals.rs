@@ -9,14 +9,16 @@ use super::error::Error;
 use super::locks::{self, BallotOwner, TOTAL_VOTING_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use super::polls;
+use super::recount::{self, Vote};
 use crate::council::Act as Decision;
+use crate::equity::{self, COMMITTEE_START_MS};
 use crate::framework::module::ProposalRequest;
 use crate::framework::registry::decode_body_action;
 use crate::members::require_sender_is_active_member;
 use crate::modules::prelude::*;
 use crate::wmall::{PROPOSAL_DEPOSITS_ACCOUNT, listed_wmall, treasury};
 
-/// Maximum length of a proposal's title in bytes.
+/// Maximum length of a proposal's title in characters.
 pub const MAX_TITLE: usize = 128;
 /// Maximum length of a proposal's explanatory text in bytes.
 pub const MAX_TEXT: usize = 4096;
@@ -60,6 +62,13 @@ impl Measure {
             module: self.module,
             payload: self.payload.clone(),
         }
+    }
+
+    fn replaces_committee(&self) -> bool {
+        matches!(
+            decode_module_action(EQUITY_MODULE, &self.body()),
+            Some(equity::Act::SetCommittee(_) | equity::Act::ElectCommittee(_))
+        )
     }
 
     /// Whether the action takes effect only with a new epoch.
@@ -165,6 +174,27 @@ impl Proposal {
         self.needed = (keys.len() as u64).saturating_mul(2).div_ceil(3).max(1);
     }
 
+    /// Whether the proposal would replace a committee that its voters have not seen in office.
+    fn has_lost_to_rival(&self, context: &Context<'_, '_>) -> bool {
+        context.is_rule_active(Rule::TermEndsPayments)
+            && self.motion.measures.iter().any(Measure::replaces_committee)
+            && context
+                .get(&COMMITTEE_START_MS, &())
+                .is_some_and(|start_ms| start_ms > self.from_ms)
+    }
+
+    /// Subtracts a voter's ballot from the totals, if it has cast one.
+    fn subtract_ballot(&mut self, context: &Context<'_, '_>, voter: AccountId) {
+        if let Some((approved, weight)) = context.get(&BALLOTS, &(self.id, voter)) {
+            let sum = if approved {
+                &mut self.yes
+            } else {
+                &mut self.no
+            };
+            *sum = sum.saturating_sub(weight);
+        }
+    }
+
     fn schedule_execution(&self, context: &mut Context<'_, '_>) {
         for due in [
             Due::Enact(self.id),
@@ -179,15 +209,15 @@ impl Proposal {
 }
 
 fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
-    let is_readable = is_valid_text(&motion.title, MAX_TITLE)
+    let is_readable = is_valid_name(&motion.title, MAX_TITLE, context.protocol())
         && motion.text.len() <= MAX_TEXT
         && !motion
             .text
             .contains(|letter: char| letter.is_control() && !"\n\t".contains(letter));
-    require(
+    require_name(
         context,
         is_readable,
-        "a title has 1 to 128 bytes and a text up to 4096, without control characters",
+        "a title has 1 to 128 characters and a text up to 4096 bytes, without control characters",
     )?;
 
     let bytes: usize = motion
@@ -332,16 +362,10 @@ pub(super) fn vote_on_proposal(context: &mut Context<'_, '_>, id: u64, approves:
         }
     } else {
         ensure(polls::find_poll(context, id).is_none(), Error::WrongBallot)?;
-        let BallotOwner { voter, weight, .. } = locks::ballot_owner(context, proposal.from_ms)?;
-
-        if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
-            let sum = if approved {
-                &mut proposal.yes
-            } else {
-                &mut proposal.no
-            };
-            *sum = sum.saturating_sub(weight);
-        }
+        let owner = locks::ballot_owner(context, proposal.from_ms)?;
+        let BallotOwner { voter, weight, .. } = owner;
+        recount::log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
+        proposal.subtract_ballot(context, voter);
 
         let sum = if approves {
             &mut proposal.yes
@@ -361,7 +385,26 @@ pub(super) fn cast_poll_ballot(context: &mut Context<'_, '_>, id: u64, ballot: S
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
     let poll = polls::find_poll(context, id).ok_or(Error::WrongBallot)?;
     let owner = locks::ballot_owner(context, proposal.from_ms)?;
+    recount::log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
     poll.cast_ballot(context, id, owner, ballot)
+}
+
+/// Takes a consumer's ballot out of an open proposal or poll.
+pub(super) fn remove_consumer_ballot(
+    context: &mut Context<'_, '_>,
+    id: u64,
+    voter: AccountId,
+) -> Outcome {
+    if let Some(poll) = polls::find_poll(context, id) {
+        poll.remove_consumer_ballot(context, id, voter);
+        return Ok(());
+    }
+
+    let mut proposal = Proposal::load(context, id)?;
+    proposal.subtract_ballot(context, voter);
+    proposal.save(context);
+    context.delete(&BALLOTS, &(id, voter));
+    Ok(())
 }
 
 /// Ends a vote. The deposit goes to the treasury if the turnout was too low, unless the script
@@ -447,7 +490,11 @@ pub(super) fn execute_proposal(context: &mut Context<'_, '_>, id: u64) -> Outcom
         .measures
         .iter()
         .any(Measure::needs_new_epoch);
-    if needs_epoch && context.seats().next.is_some() {
+    if proposal.has_lost_to_rival(context) {
+        let code = Error::RivalElected as u16;
+        context.put(&PROPOSAL_FAILURES, &Position(id.into()), &code);
+        proposal.stage = Stage::Failed;
+    } else if needs_epoch && context.seats().next.is_some() {
         proposal.due_ms = context.time.plus(2000).0;
         proposal.schedule_execution(context);
     } else {

@@ -17,7 +17,7 @@ use crate::modules::prelude::*;
 use crate::payments::run_once_per_reference;
 
 const INIT_METHOD: &str = "init";
-const MAX_NAME_BYTES: usize = 64;
+const MAX_NAME_CHARACTERS: usize = 64;
 const MAX_INPUT_BYTES: usize = 16 << 10;
 
 /// Returns the work limit of a deployment, which covers compiling the module and running `init`.
@@ -90,10 +90,10 @@ pub(super) fn deploy(
 ) -> Outcome {
     let deploy = |context: &mut Context<'_, '_>| {
         let owner = members::require_sender_is_active_member(context)?.account;
-        require(
+        require_name(
             context,
-            is_valid_text(&name, MAX_NAME_BYTES),
-            "a contract's name has 1 to 64 bytes, without control characters",
+            is_valid_name(&name, MAX_NAME_CHARACTERS, context.protocol()),
+            "a contract's name has 1 to 64 characters, on one line",
         )?;
         let input = join_arguments(context, arguments)?;
 

@@ -19,4 +19,7 @@ errors! {
         { left: Part } => "a refund is above 0, and at most the {left} left of the payment";
     BillCancelled = 2304, "bill_cancelled", "the bill was cancelled", "ask the cashier for a new code";
     TooLateToCancel = 2305, "too_late_to_cancel", "the bill is paid, so it cannot be cancelled", "refund the payment instead";
+    ShopLacksFunds = 2306, "shop_lacks_funds",
+        "the merchant's account has too little POINT for this refund",
+        "the merchant adds POINT to its account, or the shop refunds in cash";
 }

@@ -3,6 +3,7 @@
 
 mod action;
 mod cancel;
+mod cash;
 mod error;
 mod query;
 mod refund;
@@ -10,6 +11,7 @@ mod state;
 
 pub use self::action::{Act, Event};
 pub(crate) use self::cancel::cancel_bill;
+pub use self::cash::CashNote;
 use self::error::Error;
 pub use self::refund::Refund;
 pub(crate) use self::refund::refund_bill;

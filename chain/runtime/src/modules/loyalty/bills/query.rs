@@ -1,5 +1,6 @@
 //! Queries of the bills module.
 
+use super::refund::refunded_as_points;
 use super::state::{Bill, PAYMENTS, Payment, REFUNDED_AMOUNTS};
 use crate::modules::prelude::*;
 
@@ -9,7 +10,8 @@ use crate::modules::prelude::*;
 pub(crate) enum Query {
     /// The payment of a bill, if `party` is its merchant or its payer.
     Payment { bill: Bill, party: AccountId },
-    /// The units that were refunded of a bill, if `party` is its merchant or its payer.
+    /// The units that were refunded of a bill, if `party` is its merchant or its payer. Points that a
+    /// till has given instead count with their value.
     Refunded { bill: Bill, party: AccountId },
 }
 
@@ -35,11 +37,14 @@ impl ModuleQuery for Query {
             .get(&PAYMENTS, bill)?
             .filter(|paid| [paid.merchant, paid.payer].contains(party));
 
-        Ok(match self {
-            Self::Payment { .. } => Response::Payment(payment),
-            Self::Refunded { .. } => Response::Refunded(
-                payment.and(Some(state.get(&REFUNDED_AMOUNTS, bill)?.unwrap_or(0))),
-            ),
+        Ok(match (&self, payment) {
+            (Self::Payment { .. }, _) => Response::Payment(payment),
+            (Self::Refunded { .. }, None) => Response::Refunded(None),
+            (Self::Refunded { .. }, Some(payment)) => {
+                let refunded = state.get(&REFUNDED_AMOUNTS, bill)?.unwrap_or(0);
+                let credited = refunded_as_points(&state, bill, &payment)?;
+                Response::Refunded(Some(refunded.saturating_add(credited).min(bill.units)))
+            }
         })
     }
 }

@@ -31,6 +31,9 @@ pub enum Act {
         as_of_ms: u64,
         rates: Vec<ReportedRate>,
     },
+    /// Stops using a currency, for example because nobody quotes it any more. Merchants' rates in it
+    /// are converted to POINT at the last reported rate. Listing it again undoes the rest.
+    Retire { currency: String },
 }
 
 impl Act {
@@ -66,6 +69,9 @@ impl Action for Act {
                 say!("[List|Listed] the currency {code}", code = &currency.code),
                 currency,
             ),
+            Self::Retire { currency } => {
+                say!("[Retire|Retired] the currency {code}", code = currency)
+            }
             Self::SetReporters { accounts } if accounts.is_empty() => {
                 say!("[Remove|Removed] all reporters of exchange rates")
             }
@@ -97,6 +103,13 @@ impl Action for Act {
 
     fn electorate(&self) -> Option<Electorate> {
         (!matches!(self, Self::Post { .. })).then_some(Electorate::Seats)
+    }
+
+    fn since(&self) -> u16 {
+        match self {
+            Self::Retire { .. } => 6,
+            _ => 0,
+        }
     }
 
     fn is_appointed_duty(&self) -> bool {

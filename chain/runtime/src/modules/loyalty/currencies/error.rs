@@ -24,4 +24,8 @@ errors! {
     DayReported = 2705, "day_reported",
         "the reporter has already posted another rate for this day",
         "post the next day's rates; until then the other reporters outweigh a mistake";
+    RetiredCurrency = 2706, "retired_currency",
+        "the council has retired the currency",
+        "use another currency; a gateway passes its reserves on with `wmall reserve transfer`",
+        { code: String } => "the council has retired the currency {code}";
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::action::ReportedRate;
 use super::error::Error;
-use super::lookup::load_currency;
-use super::parameters::{MAX_CHANGE, SPREAD, VALIDITY};
+use super::lookup::{is_retired, load_currency, reported_rate};
+use super::parameters::VALIDITY;
 use super::rate::{RateRules, is_currency_code};
 use super::state::{
-    Currency, EXCHANGE_RATES, FOREIGN_CODES, FOREIGN_CURRENCIES, ForeignCurrency, MAX_CURRENCIES,
-    MAX_REPORTERS, MIN_REPORTS, POINT_CURRENCY, REPORTERS, REPORTS, Report,
+    Currency, CurrencyRate, EXCHANGE_RATES, FOREIGN_CODES, FOREIGN_CURRENCIES, ForeignCurrency,
+    MAX_CURRENCIES, MAX_REPORTERS, MIN_REPORTS, POINT_CURRENCY, REPORTERS, REPORTS, RETIRED_CODES,
+    Report,
 };
 use crate::modules::prelude::*;
 use crate::point::POINT_DECIMALS;
@@ -69,11 +70,43 @@ pub(super) fn list_currency(context: &mut Context<'_, '_>, currency: Currency) -
         context.put(&FOREIGN_CODES, &(), &codes);
     }
 
+    if is_retired(context, &code)? {
+        let mut retired = context.get(&RETIRED_CODES, &()).unwrap_or_default();
+        retired.retain(|other| *other != code);
+        context.put(&RETIRED_CODES, &(), &retired);
+    }
+
     let rate = context
         .get(&FOREIGN_CURRENCIES, &code)
         .and_then(|known| known.rate);
     let listed = ForeignCurrency { currency, rate };
     context.put(&FOREIGN_CURRENCIES, &code, &listed);
+    Ok(())
+}
+
+/// Fixes a currency's rate at the last reports, and makes it stale. The currency's entry stays,
+/// because gateways and shops may still refer to it.
+pub(super) fn retire_currency(context: &mut Context<'_, '_>, code: &String) -> Outcome {
+    let mut listed = load_currency(context, code)?;
+    if is_retired(context, code)? {
+        return Ok(());
+    }
+
+    listed.rate = reported_rate(context, code)?.map(|rate| CurrencyRate {
+        until_ms: rate.until_ms.min(context.time.0),
+        is_bounded: false,
+        ..rate
+    });
+    context.put(&FOREIGN_CURRENCIES, code, &listed);
+    context.delete(&REPORTS, code);
+
+    let mut codes = context.get(&FOREIGN_CODES, &()).unwrap_or_default();
+    codes.retain(|other| other != code);
+    context.put(&FOREIGN_CODES, &(), &codes);
+
+    let mut retired = context.get(&RETIRED_CODES, &()).unwrap_or_default();
+    retired.push(code.clone());
+    context.put(&RETIRED_CODES, &(), &retired);
     Ok(())
 }
 
@@ -126,6 +159,11 @@ pub(super) fn post_rates(
     ensure(is_current, Error::OutdatedReport)?;
 
     for ReportedRate { currency, price } in rates {
+        // A reporter's other rates must not fail because it has not heard of a retirement.
+        if is_retired(context, &currency)? {
+            continue;
+        }
+
         let mut reports = context.get(&REPORTS, &currency).unwrap_or_default();
         if let Some(last) = reports.iter().find(|other| other.reporter == reporter) {
             ensure(last.as_of_ms <= as_of_ms, Error::OutdatedReport)?;
@@ -150,11 +188,7 @@ pub(super) fn post_rates(
 fn save_reports(context: &mut Context<'_, '_>, code: &String, reports: Vec<Report>) -> Outcome {
     let mut listed = load_currency(context, code)?;
     let now_ms = context.time.0;
-    let rules = RateRules {
-        validity_ms: context.parameter(&VALIDITY).saturating_mul(1000),
-        max_change_bps: context.parameter(&MAX_CHANGE),
-        spread_bps: context.parameter(&SPREAD),
-    };
+    let rules = RateRules::load(context)?;
 
     match rules.next_rate(listed.rate, &reports, now_ms) {
         Some(next) => listed.rate = Some(next),

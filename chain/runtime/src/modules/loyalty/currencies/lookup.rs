@@ -1,7 +1,9 @@
 //! How other modules read an exchange rate.
 
 use super::error::Error;
-use super::state::{CurrencyRate, FOREIGN_CURRENCIES, ForeignCurrency};
+use super::parameters::VALIDITY;
+use super::rate::median_of_last_reports;
+use super::state::{CurrencyRate, FOREIGN_CURRENCIES, ForeignCurrency, REPORTS, RETIRED_CODES};
 use crate::modules::prelude::*;
 
 pub(crate) fn load_currency(state: &impl StateSource, code: &str) -> Outcome<ForeignCurrency> {
@@ -19,6 +21,30 @@ pub(crate) fn last_rate(
     Ok(found.and_then(|found| found.rate))
 }
 
+/// Like [`last_rate`], with the price that the reporters state even if it is beyond the daily bound.
+pub(crate) fn reported_rate(
+    state: &impl StateSource,
+    code: &str,
+) -> StateReadResult<Option<CurrencyRate>> {
+    let mut rate = last_rate(state, code)?;
+
+    if let Some(bounded) = rate.as_mut().filter(|rate| rate.is_bounded) {
+        let reports = state.entry(&REPORTS, &code.into())?.unwrap_or_default();
+        let validity_ms = state.value(&VALIDITY)?.saturating_mul(1000);
+        bounded.price = median_of_last_reports(&reports, validity_ms).unwrap_or(bounded.price);
+    }
+    Ok(rate)
+}
+
+pub(crate) fn is_retired(state: &impl StateSource, code: &str) -> StateReadResult<bool> {
+    if !state.is_active(Rule::RetiredCurrencies)? {
+        return Ok(false);
+    }
+
+    let retired = state.entry(&RETIRED_CODES, &())?.unwrap_or_default();
+    Ok(retired.iter().any(|known| known == code))
+}
+
 /// Returns a currency's rate, and fails if it is stale.
 pub(crate) fn valid_rate(
     state: &impl StateSource,
@@ -27,7 +53,16 @@ pub(crate) fn valid_rate(
 ) -> Outcome<CurrencyRate> {
     let rate = load_currency(state, code)?.rate;
     rate.filter(|rate| !rate.is_stale(now_ms))
-        .ok_or_else(|| stale_rate_error(code))
+        .ok_or_else(|| missing_rate_error(state, code))
+}
+
+/// Returns the reason why a currency has no valid rate.
+fn missing_rate_error(state: &impl StateSource, code: &str) -> Failure {
+    match is_retired(state, code) {
+        Ok(true) => Error::RetiredCurrency { code: code.into() }.into(),
+        Ok(false) => stale_rate_error(code),
+        Err(error) => error.into(),
+    }
 }
 
 pub(crate) fn stale_rate_error(code: &str) -> Failure {

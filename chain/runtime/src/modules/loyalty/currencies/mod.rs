@@ -12,7 +12,9 @@ mod state;
 
 pub use self::action::{Act, ReportedRate};
 use self::error::Error;
-pub(crate) use self::lookup::{last_rate, load_currency, stale_rate_error, valid_rate};
+pub(crate) use self::lookup::{
+    is_retired, last_rate, load_currency, reported_rate, stale_rate_error, valid_rate,
+};
 #[doc(hidden)]
 pub use self::query::expiring_rates;
 pub use self::query::{Overview, ReportedCurrency};
@@ -49,6 +51,7 @@ impl Module for Currencies {
             Act::Name(currency) => return execute::name_point_currency(context, &currency),
             Act::List(currency) => return execute::list_currency(context, currency),
             Act::SetReporters { accounts } => execute::set_reporters(context, accounts)?,
+            Act::Retire { currency } => execute::retire_currency(context, &currency)?,
         }
 
         // A proposal's measure cannot call another module, so a scheduled action does.

@@ -1,9 +1,9 @@
 //! Queries of the currencies module.
 
-use super::parameters::VALIDITY;
+use super::rate::RateRules;
 use super::state::{
     Currency, FOREIGN_CODES, FOREIGN_CURRENCIES, ForeignCurrency, POINT_CURRENCY, REPORTERS,
-    REPORTS, Report,
+    REPORTS, RETIRED_CODES, Report,
 };
 use crate::modules::prelude::*;
 
@@ -32,6 +32,9 @@ pub struct Overview {
     pub foreign: Vec<ReportedCurrency>,
     /// The accounts that post exchange rates.
     pub reporters: Vec<AccountId>,
+    /// The currencies that the council has retired, with their last rates.
+    #[serde(default)]
+    pub retired: Vec<ForeignCurrency>,
 }
 
 fn read_overview(state: Reader<'_>) -> StateReadResult<Overview> {
@@ -42,7 +45,13 @@ fn read_overview(state: Reader<'_>) -> StateReadResult<Overview> {
         foreign.extend(listed.map(|listed| ReportedCurrency { listed, reports }));
     }
 
+    let mut retired = Vec::new();
+    for code in state.get(&RETIRED_CODES, &())?.unwrap_or_default() {
+        retired.extend(state.get(&FOREIGN_CURRENCIES, &code)?);
+    }
+
     Ok(Overview {
+        retired,
         point: state.get(&POINT_CURRENCY, &())?,
         foreign,
         reporters: state.get(&REPORTERS, &())?.unwrap_or_default(),
@@ -52,14 +61,22 @@ fn read_overview(state: Reader<'_>) -> StateReadResult<Overview> {
 /// Describes each currency whose rate is stale, or will soon be. Internal and unstable.
 #[doc(hidden)]
 pub fn expiring_rates(state: Reader<'_>, now_ms: u64) -> StateReadResult<Vec<String>> {
-    let notice_ms = state.value(&VALIDITY)?.saturating_mul(1000) / WARNING_FRACTION;
+    let rules = RateRules::load(&state)?;
+    let notice_ms = rules.validity_ms / WARNING_FRACTION;
 
-    let describe = |ReportedCurrency { listed, .. }: ReportedCurrency| {
+    let describe = |ReportedCurrency { listed, reports }: ReportedCurrency| {
+        let distant = rules.distant_reports(&reports, now_ms);
         let problem = match listed.rate {
             // Nobody can use a currency that has never had a rate, and it may have been listed by mistake.
             None => return None,
             Some(rate) if rate.is_bounded => "has moved beyond its daily bound".into(),
-            Some(rate) if rate.is_stale(now_ms) => "has a stale rate".into(),
+            Some(rate) if rate.is_stale(now_ms) => match distant.first() {
+                Some(report) => format!(
+                    "has a stale rate until other reporters confirm or outweigh the report of {}",
+                    report.reporter.address()
+                ),
+                None => "has a stale rate".into(),
+            },
             Some(rate) if rate.is_stale(now_ms.saturating_add(notice_ms)) => {
                 format!("has a rate that expires at {}", Part::Time(rate.until_ms))
             }

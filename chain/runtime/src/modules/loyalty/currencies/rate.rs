@@ -1,5 +1,6 @@
 //! Derives an exchange rate from reports, and converts amounts at that rate.
 
+use super::parameters::{MAX_CHANGE, MAX_LEAD, SPREAD, VALIDITY};
 use super::state::{
     Currency, CurrencyRate, ForeignCurrency, MIN_REPORTS, Money, RATE_DECIMALS, Report,
 };
@@ -12,11 +13,71 @@ const PARITY: u64 = 10u64.pow(RATE_DECIMALS as u32);
 /// The parameters under which reports become a rate.
 pub(super) struct RateRules {
     pub(super) validity_ms: u64,
-    pub(super) max_change_bps: u64,
-    pub(super) spread_bps: u64,
+    max_change_bps: u64,
+    spread_bps: u64,
+    /// How far a leading report may be from the median. `None` if leading reports are ignored, as
+    /// before protocol 6.
+    max_lead_bps: Option<u64>,
+}
+
+fn valid_reports(reports: &[Report], validity_ms: u64, now_ms: u64) -> Vec<Report> {
+    let is_valid = |report: &&Report| now_ms < report.as_of_ms.saturating_add(validity_ms);
+    reports.iter().filter(is_valid).copied().collect()
+}
+
+fn median_price(reports: &[Report]) -> Option<u64> {
+    let mut prices = Vec::from_iter(reports.iter().map(|report| report.price));
+    prices.sort_unstable();
+
+    let upper = *prices.get(prices.len() / 2)?;
+    let lower = *prices.get(prices.len().saturating_sub(1) / 2)?;
+    Some(lower.midpoint(upper))
+}
+
+/// Returns the median of the reports that were valid when the newest one was published.
+pub(super) fn median_of_last_reports(reports: &[Report], validity_ms: u64) -> Option<u64> {
+    let newest_ms = reports.iter().map(|report| report.as_of_ms).max()?;
+    median_price(&valid_reports(reports, validity_ms, newest_ms))
+}
+
+/// Returns the reports of the days that too few reporters have reached for the median to follow.
+/// A majority, and at least three reporters, confirm a day.
+fn leading_reports(valid: &[Report]) -> Vec<Report> {
+    let day_of = |report: &Report| report.as_of_ms / DAY_MS;
+    let mut days = Vec::from_iter(valid.iter().map(day_of));
+    days.sort_unstable_by_key(|day| std::cmp::Reverse(*day));
+
+    let confirmed = days.get((days.len() / 2).max(MIN_REPORTS - 1));
+    let is_leading = |report: &&Report| confirmed.is_some_and(|day| day_of(report) > *day);
+    valid.iter().filter(is_leading).copied().collect()
 }
 
 impl RateRules {
+    pub(super) fn load(state: &impl StateSource) -> StateReadResult<Self> {
+        Ok(Self {
+            validity_ms: state.value(&VALIDITY)?.saturating_mul(1000),
+            max_change_bps: state.value(&MAX_CHANGE)?,
+            spread_bps: state.value(&SPREAD)?,
+            max_lead_bps: state
+                .is_active(Rule::LeadingReports)?
+                .then(|| state.value(&MAX_LEAD))
+                .transpose()?,
+        })
+    }
+
+    /// Returns the leading reports that are too far from the median for trades to continue.
+    pub(super) fn distant_reports(&self, reports: &[Report], now_ms: u64) -> Vec<Report> {
+        let valid = valid_reports(reports, self.validity_ms, now_ms);
+        let Some((median, max_lead_bps)) = median_price(&valid).zip(self.max_lead_bps) else {
+            return Vec::new();
+        };
+
+        let max_lead = mul_div_floor(median, max_lead_bps, BPS);
+        let mut leading = leading_reports(&valid);
+        leading.retain(|report| report.price.abs_diff(median) > max_lead);
+        leading
+    }
+
     /// Returns the rate that follows `last`, or `None` if too few reports are valid.
     pub(super) fn next_rate(
         &self,
@@ -24,18 +85,13 @@ impl RateRules {
         reports: &[Report],
         now_ms: u64,
     ) -> Option<CurrencyRate> {
-        let expiry = |report: &Report| report.as_of_ms.saturating_add(self.validity_ms);
-        let valid = reports.iter().filter(|report| now_ms < expiry(report));
+        let valid = valid_reports(reports, self.validity_ms, now_ms);
+        let median = median_price(&valid)?;
 
-        let mut expiries = Vec::from_iter(valid.clone().map(expiry));
+        let expiry = |report: &Report| report.as_of_ms.saturating_add(self.validity_ms);
+        let mut expiries = Vec::from_iter(valid.iter().map(expiry));
         expiries.sort_unstable();
         let until_ms = *expiries.get(expiries.len().checked_sub(MIN_REPORTS)?)?;
-
-        let mut prices = Vec::from_iter(valid.map(|report| report.price));
-        prices.sort_unstable();
-        let upper = *prices.get(prices.len() / 2)?;
-        let lower = *prices.get(prices.len().saturating_sub(1) / 2)?;
-        let median = lower.midpoint(upper);
 
         let day = now_ms / DAY_MS;
         let opening = match last {
@@ -48,12 +104,24 @@ impl RateRules {
 
         // Trading at a rate that is known to be wrong would drain whoever is on the other side.
         let is_bounded = price != median;
-        let spread = mul_div_floor(price, self.spread_bps, BPS);
+        let distant = self.distant_reports(reports, now_ms);
+        let is_wrong = is_bounded || !distant.is_empty();
+
+        // A distant report may be a lie, so it must not set the price of the trades that use a stale rate.
+        let mut known_prices = vec![price];
+        if self.max_lead_bps.is_some() {
+            let mut leading = leading_reports(&valid);
+            leading.retain(|report| !distant.contains(report));
+            known_prices.extend(leading.iter().map(|report| report.price).chain([median]));
+        }
+        let lowest = *known_prices.iter().min()?;
+        let highest = *known_prices.iter().max()?;
+
         Some(CurrencyRate {
             price,
-            bid: price.saturating_sub(spread),
-            ask: price.saturating_add(spread),
-            until_ms: if is_bounded { now_ms } else { until_ms },
+            bid: lowest.saturating_sub(mul_div_floor(lowest, self.spread_bps, BPS)),
+            ask: highest.saturating_add(mul_div_floor(highest, self.spread_bps, BPS)),
+            until_ms: if is_wrong { now_ms } else { until_ms },
             is_bounded,
             day,
             opening,

@@ -7,8 +7,10 @@ pub const POINT_CURRENCY: Table<(), Currency> = Table::new(CURRENCIES_MODULE, "p
 /// The other currencies that members may use, by code.
 pub const FOREIGN_CURRENCIES: Table<String, ForeignCurrency> =
     Table::new(CURRENCIES_MODULE, "foreign");
-/// The keys of [`FOREIGN_CURRENCIES`], in order of listing.
+/// The keys of [`FOREIGN_CURRENCIES`] that are in use, in order of listing.
 pub(super) const FOREIGN_CODES: Table<(), Vec<String>> = Table::new(CURRENCIES_MODULE, "codes");
+/// The other keys of [`FOREIGN_CURRENCIES`], in order of retirement. Needs protocol 6.
+pub(super) const RETIRED_CODES: Table<(), Vec<String>> = Table::new(CURRENCIES_MODULE, "retired");
 /// The accounts that post exchange rates.
 pub const REPORTERS: Table<(), Vec<AccountId>> = Table::new(CURRENCIES_MODULE, "reporters");
 /// Each reporter's latest report on a currency, by code.
@@ -53,10 +55,10 @@ pub struct CurrencyRate {
     /// The median of the reports, as far as the daily bound allows.
     #[serde(with = "Decimal")]
     pub price: u64,
-    /// What a holder gets for the currency: `price` less the spread.
+    /// What a holder gets for the currency: the lowest of `price` and the newest reports, less the spread.
     #[serde(with = "Decimal")]
     pub bid: u64,
-    /// What a holder pays for the currency: `price` plus the spread.
+    /// What a holder pays for the currency: the highest of `price` and the newest reports, plus the spread.
     #[serde(with = "Decimal")]
     pub ask: u64,
     /// When the rate goes stale, in milliseconds since the Unix epoch.

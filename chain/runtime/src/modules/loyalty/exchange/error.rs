@@ -25,4 +25,8 @@ errors! {
     CurrencyChangeTooSoon = 1106, "currency_change_too_soon",
         "a rate can change its currency only after a day without changes",
         "post the rate in its present currency, or wait for a day";
+    DailyPurchases = 1107, "daily_purchases",
+        "this exceeds what the merchant's deposit lets customers buy in a day (exchange.foreign_purchases_bps)",
+        "buy less, or wait for the next UTC day; a larger deposit raises the limit",
+        { left: Part } => "today, these points can be bought for only {left} more";
 }

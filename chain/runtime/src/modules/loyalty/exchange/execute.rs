@@ -2,7 +2,7 @@
 
 use super::action::{Event, MODULE_NAME};
 use super::error::Error;
-use super::foreign::StatedRate;
+use super::foreign::{StatedRate, count_daily_purchase};
 use super::market::PointsMarket;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
@@ -170,6 +170,10 @@ impl PointsMarket {
             .zip(self.ask_price().cost(units))
             .ok_or(Code::Overflow)?;
         ensure(units != 0, Error::TradeTooSmall)?;
+
+        if self.is_foreign && context.is_rule_active(Rule::DailyPurchaseLimit) {
+            count_daily_purchase(context, self, value)?;
+        }
 
         let buyer = context.sender;
         self.post_to_settlement(context, LineKind::PointsBought, value, units)?;

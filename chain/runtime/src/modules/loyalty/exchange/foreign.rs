@@ -1,17 +1,26 @@
 //! Rates that merchants state in a foreign currency. Needs protocol 5.
 //!
 //! Trades convert such a rate when they run. [`RATES`] holds a converted copy for clients, which is
-//! rewritten whenever an exchange rate changes.
+//! rewritten whenever an exchange rate changes. Once a merchant has left, the copy stays unchanged
+//! and sets the price, because nobody would top up the deposit after a move of the currency.
 
 use super::error::Error;
+use super::market::PointsMarket;
+use super::parameters::DAILY_PURCHASES;
 use super::rate::{PRICES, Posted, RATE_CUTS, RATES, Rate};
-use crate::currencies::{CurrencyRate, last_rate, valid_rate};
+use crate::currencies::{CurrencyRate, is_retired, last_rate, valid_rate};
+use crate::members::DEPARTURE_TIMES_MS;
 use crate::modules::prelude::*;
+use crate::point::describe_point_amount;
 use crate::points::Program;
+use crate::settlement::unreserved_deposit;
 
 /// The rates that are in a foreign currency, by the id of the points.
 pub const FOREIGN_RATES: Table<Position, ForeignRate> =
     Table::new(EXCHANGE_MODULE, "foreign-rates");
+/// The last UTC day on which a merchant's points were bought at a foreign rate, and the POINT paid
+/// on that day. Needs protocol 6.
+const PURCHASES: Table<AccountId, (u64, u64)> = Table::new(EXCHANGE_MODULE, "purchases");
 
 /// Number of copies that one scheduled action rewrites. Small pages make tests cross page boundaries.
 const RATES_PER_REPRICING: usize = if cfg!(test) { 1 } else { 128 };
@@ -36,8 +45,25 @@ pub(super) struct StatedRate {
     pub(super) foreign: Option<(String, CurrencyRate)>,
 }
 
+fn has_fixed_price(state: &impl StateSource, merchant: &AccountId) -> StateReadResult<bool> {
+    Ok(state.is_active(Rule::FixedPriceAfterLeaving)?
+        && state.entry(&DEPARTURE_TIMES_MS, merchant)?.is_some())
+}
+
 impl StatedRate {
+    /// Loads the rate at which the points trade.
     pub(super) fn load(
+        state: &impl StateSource,
+        program: &Program,
+    ) -> StateReadResult<Option<Self>> {
+        if has_fixed_price(state, &program.merchant)? {
+            Self::load_in_point(state, program)
+        } else {
+            Self::load_as_stated(state, program)
+        }
+    }
+
+    pub(super) fn load_as_stated(
         state: &impl StateSource,
         program: &Program,
     ) -> StateReadResult<Option<Self>> {
@@ -46,7 +72,14 @@ impl StatedRate {
         {
             return Self::of_foreign_rate(state, stored);
         }
+        Self::load_in_point(state, program)
+    }
 
+    /// Loads a rate in POINT, or the converted copy of a foreign one.
+    pub(super) fn load_in_point(
+        state: &impl StateSource,
+        program: &Program,
+    ) -> StateReadResult<Option<Self>> {
         let rate = state.entry(&RATES, &program.merchant)?;
         Ok(rate.map(|rate| Self {
             rate,
@@ -148,6 +181,44 @@ impl StatedRate {
         }
         Ok(Self { rate, foreign })
     }
+
+    /// Replaces a rate in a retired currency with its value in POINT, for as long as it was posted.
+    fn convert_for_good(&self, context: &mut Context<'_, '_>, merchant: &AccountId, at: Position) {
+        let convert = |price| self.convert(price, CurrencyRate::value);
+        let rate = self.rate.map_prices(|posted| Posted {
+            price: convert(posted.price),
+            ..posted
+        });
+        context.put(&RATES, merchant, &rate);
+        context.delete(&FOREIGN_RATES, &at);
+
+        if let Some(mut cut) = context.get(&RATE_CUTS, merchant) {
+            cut.from_price = convert(cut.from_price);
+            context.put(&RATE_CUTS, merchant, &cut);
+        }
+    }
+}
+
+/// Counts a purchase for `value` units of POINT against the merchant's daily limit.
+///
+/// The reporters' source is public before they post, so a buyer can know the next exchange rate.
+/// The limit bounds what that costs the deposit.
+pub(super) fn count_daily_purchase(
+    context: &mut Context<'_, '_>,
+    market: &PointsMarket,
+    value: u64,
+) -> Outcome {
+    let merchant = market.program.merchant;
+    let free_deposit = unreserved_deposit(context, market, context.time.0)?;
+    let limit = share_by_parameter(context, free_deposit, &DAILY_PURCHASES);
+
+    let (mut day, mut paid) = context.get(&PURCHASES, &merchant).unwrap_or_default();
+    let fits = try_add_to_daily_total(&mut day, &mut paid, context.time.0, value, limit);
+    let left = describe_point_amount(&limit.saturating_sub(paid));
+    ensure(fits, Error::DailyPurchases { left })?;
+
+    context.put(&PURCHASES, &merchant, &(day, paid));
+    Ok(())
 }
 
 /// Rewrites one page of the converted copies, starting at the position `from`, and schedules the next page.
@@ -159,10 +230,17 @@ pub(super) fn reprice_foreign_rates(context: &mut Context<'_, '_>, from: u128) -
         context.schedule_named(Priority::System, context.time, &next, encode(&next));
     }
 
-    for (_, stored) in page {
+    for (at, stored) in page {
         let merchant = stored.merchant;
-        if let Some(stated) = StatedRate::of_foreign_rate(context, stored)? {
-            context.put(&RATES, &merchant, &stated.in_point());
+        if has_fixed_price(context, &merchant)? {
+            continue;
+        }
+
+        let is_retired = is_retired(context, &stored.currency)?;
+        match StatedRate::of_foreign_rate(context, stored)? {
+            Some(stated) if is_retired => stated.convert_for_good(context, &merchant, at),
+            Some(stated) => context.put(&RATES, &merchant, &stated.in_point()),
+            None => {}
         }
     }
     Ok(())

@@ -17,6 +17,8 @@ pub(crate) struct PointsMarket {
     /// The merchant's fee and the consumer's spread. At least one of them is 0.
     pub(super) fee_bps: u64,
     spread_bps: u64,
+    /// Whether the price follows an exchange rate.
+    pub(super) is_foreign: bool,
 }
 
 impl PointsMarket {
@@ -40,6 +42,7 @@ impl PointsMarket {
             purchase_price: stated.convert(rate.at(u64::MAX).price.max(price), CurrencyRate::cost),
             fee_bps,
             spread_bps,
+            is_foreign: stated.foreign.is_some(),
         }
     }
 
@@ -49,6 +52,28 @@ impl PointsMarket {
         merchant: &AccountId,
         now_ms: u64,
     ) -> StateReadResult<Option<Self>> {
+        Self::read_with(state, merchant, now_ms, StatedRate::load)
+    }
+
+    /// Like [`Self::read`], at the price that applies once the merchant has left.
+    pub(crate) fn read_after_leaving(
+        state: &impl StateSource,
+        merchant: &AccountId,
+        now_ms: u64,
+    ) -> StateReadResult<Option<Self>> {
+        if state.is_active(Rule::FixedPriceAfterLeaving)? {
+            Self::read_with(state, merchant, now_ms, StatedRate::load_in_point)
+        } else {
+            Self::read(state, merchant, now_ms)
+        }
+    }
+
+    fn read_with<S: StateSource>(
+        state: &S,
+        merchant: &AccountId,
+        now_ms: u64,
+        load_rate: fn(&S, &Program) -> StateReadResult<Option<StatedRate>>,
+    ) -> StateReadResult<Option<Self>> {
         let fee_bps = state.value(&FEE)?;
         let spread_bps = state.value(&SPREAD)?;
         let Some(program) = state.entry(&PROGRAMS, merchant)? else {
@@ -56,7 +81,7 @@ impl PointsMarket {
             return state.entry(&RATES, merchant).map(|_| None);
         };
 
-        let stated = StatedRate::load(state, &program)?;
+        let stated = load_rate(state, &program)?;
         Ok(stated.map(|stated| Self::new(program, &stated, now_ms, fee_bps, spread_bps)))
     }
 

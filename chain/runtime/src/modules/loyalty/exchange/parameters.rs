@@ -13,4 +13,7 @@ parameters! {
     [since 5]
     CUT_NOTICE = "exchange.cut_notice_s", 90 * SECONDS_PER_DAY, (0, 366 * SECONDS_PER_DAY),
         "Time after a cut of its rate in which a merchant cannot leave, in seconds";
+    [since 6]
+    DAILY_PURCHASES = "exchange.foreign_purchases_bps", 5000, (0, BPS),
+        "Share of a merchant's free deposit for which points with a rate in a foreign currency can be bought per UTC day, in basis points";
 }

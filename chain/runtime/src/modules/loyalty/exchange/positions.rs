@@ -33,7 +33,7 @@ impl Positions for Exchange {
         let Some((program, point)) = found.filter(|_| now_ms < until_ms) else {
             return Ok(None);
         };
-        let Some(stated) = StatedRate::load(state, &program)? else {
+        let Some(stated) = StatedRate::load_as_stated(state, &program)? else {
             return Ok(None);
         };
 

@@ -224,11 +224,10 @@ pub(super) fn create_program(
     let merchant =
         members::require_active_member(context, &context.sender, Role::Merchant)?.account;
     ensure(load_program(context, &merchant).is_err(), Error::HasPoints)?;
-    let rule =
-        "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
-    require(
+    let rule = "points need a name of 1 to 32 characters on one line, and at most 8 decimals";
+    require_name(
         context,
-        is_valid_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS,
+        is_valid_name(&name, MAX_NAME, context.protocol()) && decimals <= MAX_POINTS_DECIMALS,
         rule,
     )?;
 
@@ -297,6 +296,24 @@ pub(crate) fn redeem_for_bill(
         &(merchant, Request::Redeem { units }),
     )?;
     crate::settlement::release_deposit_cover(context, merchant, units)
+}
+
+/// Lets a merchant that has left, and has lost its permit, serve its cards while their points can be sold.
+pub(super) fn refill_allowance_in_claim_period(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+) -> Outcome {
+    let is_in_claim_period = context.is_rule_active(Rule::ClaimPeriodAllowance)
+        && context.sender == *merchant
+        && context
+            .get(&members::DEPARTURE_TIMES_MS, merchant)
+            .is_some()
+        && !crate::settlement::has_claim_period_ended(context, merchant, context.time.0)?;
+
+    if is_in_claim_period {
+        members::refill_sender_allowance(context)?;
+    }
+    Ok(())
 }
 
 pub(super) fn set_pending_period(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {

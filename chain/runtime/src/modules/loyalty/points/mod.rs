@@ -55,7 +55,8 @@ impl Module for Points {
                 fingerprint,
             } => create_program(context, symbol, name, decimals, fingerprint),
             Act::Record { merchant, entries } => {
-                entries::record_till_entries(context, &merchant, entries)
+                entries::record_till_entries(context, &merchant, entries)?;
+                execute::refill_allowance_in_claim_period(context, &merchant)
             }
             Act::Redeem { units: 0, .. } | Act::Return { units: 0, .. } => {
                 require(context, false, ZERO_AMOUNT_MESSAGE)
@@ -84,7 +85,10 @@ impl Module for Points {
                 merchant,
                 member,
                 account,
-            } => links::offer_to_link_card_to_wallet(context, &merchant, member, account),
+            } => {
+                links::offer_to_link_card_to_wallet(context, &merchant, member, account)?;
+                execute::refill_allowance_in_claim_period(context, &merchant)
+            }
             Act::AcceptLink { merchant } => links::accept_card_link(context, &merchant),
             Act::Return {
                 merchant,

@@ -115,6 +115,39 @@ pub enum Act {
         units: u64,
         reference: String,
     },
+    /// A gateway or the council corrects the gateway's foreign funds, even into a gap: when the books
+    /// showed `recorded`, the gateway really had `held`. Payments since then still count.
+    Restate {
+        gateway: AccountId,
+        recorded: Money,
+        held: Money,
+        reference: String,
+    },
+    /// Like `Transfer`, with the money that leaves the sender and reaches the recipient. A gateway
+    /// that holds the currency of POINT has null. It needs no valid exchange rate.
+    TransferFunds {
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        sent: Option<Money>,
+        received: Option<Money>,
+        reference: String,
+    },
+    /// Asks a gateway to pay out an amount of its foreign currency, for at most `limit` units of POINT
+    /// and the fee.
+    WithdrawForeign {
+        gateway: AccountId,
+        money: Money,
+        #[serde(with = "Decimal")]
+        limit: u64,
+        reference: String,
+    },
+    /// Like `Correct`, for an attestation in a foreign currency, which is lowered to `money`.
+    CorrectForeign {
+        gateway: AccountId,
+        reference: String,
+        money: Money,
+    },
 }
 
 impl Act {
@@ -127,6 +160,24 @@ impl Act {
     pub fn of(body: &Body) -> Option<Self> {
         decode_module_action(RESERVE_MODULE, body)
     }
+}
+
+fn describe_transfer(
+    to: &AccountId,
+    units: &u64,
+    sent: Option<&Money>,
+    received: Option<&Money>,
+) -> Description {
+    let amount = describe_point_amount(units);
+    let [sent, received] = [sent, received].map(|money| money.map_or(amount.clone(), Part::from));
+
+    say!(
+        "[Move|Moved] reserves for {amount} to {to}: {sent} sent, and {received} received",
+        amount,
+        to,
+        sent,
+        received
+    )
 }
 
 impl Action for Act {
@@ -233,6 +284,48 @@ impl Action for Act {
                 to
             )
             .with_reference(reference),
+            Self::Restate {
+                gateway,
+                recorded,
+                held,
+                reference,
+            } => say!(
+                "[Correct|Corrected] the funds of {gateway} from {recorded} to {held}",
+                gateway,
+                recorded,
+                held
+            )
+            .with_reference(reference),
+            Self::TransferFunds {
+                to,
+                units,
+                sent,
+                received,
+                reference,
+            } => describe_transfer(to, units, sent.as_ref(), received.as_ref())
+                .with_reference(reference),
+            Self::WithdrawForeign {
+                gateway,
+                money,
+                limit,
+                reference,
+            } => say!(
+                "[Ask|Asked] {gateway} to pay out {money}, for at most {limit}",
+                gateway,
+                money,
+                limit = describe_point_amount(limit)
+            )
+            .with_reference(reference),
+            Self::CorrectForeign {
+                gateway,
+                reference,
+                money,
+            } => say!(
+                "[Lower|Lowered] the attestation {reference} of {gateway} to {amount}",
+                reference,
+                gateway,
+                amount = money
+            ),
             Self::Liquidate { merchant } => {
                 say!(
                     "[Liquidate|Liquidated] the basket's points of {merchant}",
@@ -263,6 +356,16 @@ impl Action for Act {
             }
             | Self::AttestForeign { to: account, .. }
             | Self::Transfer { to: account, .. }
+            | Self::TransferFunds { to: account, .. }
+            | Self::Restate {
+                gateway: account, ..
+            }
+            | Self::WithdrawForeign {
+                gateway: account, ..
+            }
+            | Self::CorrectForeign {
+                gateway: account, ..
+            }
             | Self::Move { to: account, .. }
             | Self::Cancel {
                 gateway: account, ..
@@ -296,7 +399,9 @@ impl Action for Act {
     /// withdrawn.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
-            Self::Withdraw { units, .. } => units.saturating_add(units.div_ceil(10)),
+            Self::Withdraw { units, .. } | Self::WithdrawForeign { limit: units, .. } => {
+                units.saturating_add(units.div_ceil(10))
+            }
             Self::Mint { units, .. }
             | Self::WriteOff { units, .. }
             | Self::Redeem { limit: units, .. } => units,
@@ -306,7 +411,7 @@ impl Action for Act {
 
     fn cosigner(&self) -> Option<AccountId> {
         match self {
-            Self::Transfer { to, .. } => Some(*to),
+            Self::Transfer { to, .. } | Self::TransferFunds { to, .. } => Some(*to),
             _ => None,
         }
     }
@@ -314,7 +419,12 @@ impl Action for Act {
     fn electorate(&self) -> Option<Electorate> {
         matches!(
             self,
-            Self::Open { .. } | Self::List { .. } | Self::Correct { .. } | Self::Move { .. }
+            Self::Open { .. }
+                | Self::List { .. }
+                | Self::Correct { .. }
+                | Self::CorrectForeign { .. }
+                | Self::Restate { .. }
+                | Self::Move { .. }
         )
         .then_some(Electorate::Seats)
     }
@@ -331,12 +441,19 @@ impl Action for Act {
             | Self::TopUp { .. }
             | Self::TakeSurplus { .. }
             | Self::Transfer { .. } => 5,
+            Self::Restate { .. }
+            | Self::TransferFunds { .. }
+            | Self::WithdrawForeign { .. }
+            | Self::CorrectForeign { .. } => 6,
             _ => 0,
         }
     }
 
     fn is_exit(&self) -> bool {
-        matches!(self, Self::Withdraw { .. } | Self::Cancel { .. })
+        matches!(
+            self,
+            Self::Withdraw { .. } | Self::WithdrawForeign { .. } | Self::Cancel { .. }
+        )
     }
 
     fn is_protective(&self) -> bool {

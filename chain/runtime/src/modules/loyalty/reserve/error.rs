@@ -62,4 +62,11 @@ errors! {
     RatingTooLow = 1018, "rating_too_low",
         "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)",
         "`wmall mall rating` shows the rating";
+    NotOwnFunds = 1019, "not_own_funds",
+        "only the gateway and the council can restate the gateway's funds",
+        "sign with the gateway's key, or ask the council for `wmall reserve overrule-funds`";
+    UnequalTransfer = 1020, "unequal_transfer",
+        "the money of a transfer differs from its POINT by more than 5%",
+        "check the amounts; `wmall currency show` shows the exchange rates",
+        { money: Part, value: Part } => "{money} is worth {value}, which differs from the transferred POINT by more than 5%";
 }

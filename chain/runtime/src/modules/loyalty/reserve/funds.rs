@@ -18,6 +18,10 @@ pub const WITHDRAWAL_AMOUNTS: Table<Position, Money> =
 /// The money behind what is left of each attestation of such a gateway, by gateway and reference.
 const ATTESTED_AMOUNTS: Table<(u32, String), u64> = Table::new(RESERVE_MODULE, "attested-amounts");
 
+/// How far the signed money of a transfer may be from the value of its POINT. The margin allows for
+/// a bank's rate and fees, and catches a misplaced digit.
+const MAX_TRANSFER_DEVIATION_BPS: u64 = 500;
+
 /// The foreign currency that a gateway holds. Amounts are in units of 0.0001 of that currency.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GatewayFunds")]
@@ -98,7 +102,11 @@ impl ForeignBooks {
 
     /// Fails unless the funds cover `owed`: the attested POINT that no open withdrawal claims.
     fn check_no_gap(&self, context: &Context<'_, '_>, owed: u64) -> Outcome {
-        let value = self.rate(context)?.value(self.unreserved());
+        let rate = self.rate(context)?;
+        Self::check_covers(rate.value(self.unreserved()), owed)
+    }
+
+    fn check_covers(value: u64, owed: u64) -> Outcome {
         let gap = describe_point_amount(&owed.saturating_sub(value));
         ensure(value >= owed, Error::BackingGap { gap })
     }
@@ -140,10 +148,72 @@ impl ForeignBooks {
         amount: u64,
     ) -> Outcome {
         self.remove(context, amount)?;
-        self.check_no_gap(context, owed)
+        if !context.is_rule_active(Rule::LeadingReports) {
+            return self.check_no_gap(context, owed);
+        }
+
+        // The bid follows a reported fall before the rate does.
+        let rate = self.rate(context)?;
+        Self::check_covers(rate.proceeds(self.unreserved()), owed)
     }
 
-    fn remove(&mut self, context: &mut Context<'_, '_>, amount: u64) -> Outcome {
+    /// Changes the funds by the difference between what was `recorded` and what was really `held`.
+    pub(super) fn restate(
+        mut self,
+        context: &mut Context<'_, '_>,
+        recorded: u64,
+        held: u64,
+    ) -> Outcome {
+        self.funds.held = add_checked(self.funds.held, held)?.saturating_sub(recorded);
+        self.save(context);
+        Ok(())
+    }
+
+    /// Fails unless `money` is in the gateway's currency, and is worth about `units` of POINT. Without
+    /// a valid rate, the two gateways' signatures decide.
+    pub(super) fn check_transferred_amount(
+        &self,
+        context: &Context<'_, '_>,
+        money: &Money,
+        units: u64,
+    ) -> Outcome {
+        ensure(money.currency == self.funds.currency, Error::WrongCurrency)?;
+        let Ok(rate) = self.rate(context) else {
+            return Ok(());
+        };
+
+        let value = rate.value(money.units);
+        let is_close =
+            value.abs_diff(units) <= mul_div_floor(units, MAX_TRANSFER_DEVIATION_BPS, BPS);
+        let error = Error::UnequalTransfer {
+            money: money.into(),
+            value: describe_point_amount(&value),
+        };
+        ensure(is_close, error)
+    }
+
+    /// Returns the POINT that a payout of `amount` costs.
+    pub(super) fn cost(&self, context: &mut Context<'_, '_>, amount: u64) -> Outcome<u64> {
+        let currency = load_currency(context, &self.funds.currency)?.currency;
+        require(
+            context,
+            amount > 0 && currency.round_down(amount) == amount,
+            "a withdrawal pays whole coins of the gateway's currency, and at least one",
+        )?;
+
+        Ok(self.rate(context)?.cost(amount))
+    }
+
+    /// Returns the money behind what is left of an attestation.
+    pub(super) fn attested_amount(
+        &self,
+        context: &Context<'_, '_>,
+        reference: &str,
+    ) -> Option<u64> {
+        context.get(&ATTESTED_AMOUNTS, &(self.gateway, reference.into()))
+    }
+
+    pub(super) fn remove(&mut self, context: &mut Context<'_, '_>, amount: u64) -> Outcome {
         ensure(amount <= self.unreserved(), Error::NotAttested)?;
         self.funds.held = self.funds.held.saturating_sub(amount);
         self.save(context);
@@ -178,19 +248,22 @@ impl ForeignBooks {
 
     /// Removes the money that never arrived, when a correction takes `excess` off an attestation of
     /// `before` units of POINT. `reference` is `None` if another gateway made the attestation.
+    /// `arrived` is the money that did arrive, if it is known exactly.
     pub(super) fn correct(
         mut self,
         context: &mut Context<'_, '_>,
         reference: Option<&str>,
         excess: u64,
         before: u64,
+        arrived: Option<u64>,
     ) -> Outcome {
         let key = reference.map(|reference| (self.gateway, String::from(reference)));
         let attested = key.and_then(|key| Some((context.get(&ATTESTED_AMOUNTS, &key)?, key)));
 
         let missing = match attested {
             Some((amount, key)) => {
-                let left = mul_div_floor(amount, before.saturating_sub(excess), before);
+                let share = mul_div_floor(amount, before.saturating_sub(excess), before);
+                let left = arrived.unwrap_or(share);
                 context.put(&ATTESTED_AMOUNTS, &key, &left);
                 amount.saturating_sub(left)
             }
@@ -204,11 +277,17 @@ impl ForeignBooks {
         Ok(())
     }
 
-    /// Fixes the money that a new withdrawal of `units` of POINT pays.
-    pub(super) fn reserve(mut self, context: &mut Context<'_, '_>, id: u64, units: u64) -> Outcome {
+    /// Fixes the money that a new withdrawal of `units` of POINT pays, unless the holder has named a `payout`.
+    pub(super) fn reserve(
+        mut self,
+        context: &mut Context<'_, '_>,
+        id: u64,
+        units: u64,
+        payout: Option<u64>,
+    ) -> Outcome {
         self.rate(context)?;
         let listed = load_currency(context, &self.funds.currency)?;
-        let amount = listed.payout(units).unwrap_or(0);
+        let amount = payout.or(listed.payout(units)).unwrap_or(0);
         require(
             context,
             amount > 0,

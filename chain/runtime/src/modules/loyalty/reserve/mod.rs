@@ -10,6 +10,7 @@ mod parameters;
 mod positions;
 mod query;
 mod state;
+mod transfers;
 
 use wmall_ledger::council;
 
@@ -59,7 +60,9 @@ impl Module for Reserve {
         // Clear the price limit before encoding the body that duplicates are compared by. A client
         // that retries gets a new quote, so its limit may differ.
         let limit = match &mut act {
-            Act::Mint { limit, .. } | Act::Redeem { limit, .. } => std::mem::take(limit),
+            Act::Mint { limit, .. }
+            | Act::Redeem { limit, .. }
+            | Act::WithdrawForeign { limit, .. } => std::mem::take(limit),
             _ => 0,
         };
         let body = act.body();
@@ -73,12 +76,14 @@ impl Module for Reserve {
             Act::Attest { units: 0, .. }
             | Act::Move { units: 0, .. }
             | Act::Transfer { units: 0, .. }
+            | Act::TransferFunds { units: 0, .. }
             | Act::WriteOff { units: 0, .. }
             | Act::Withdraw { units: 0, .. }
             | Act::Redeem { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
             Act::Attest { reference, .. }
             | Act::AttestForeign { reference, .. }
             | Act::Withdraw { reference, .. }
+            | Act::WithdrawForeign { reference, .. }
                 if reference.is_empty() =>
             {
                 require(context, false, INVALID_REFERENCE_MESSAGE)
@@ -119,22 +124,52 @@ impl Module for Reserve {
                 units,
                 reference,
             } => run_once_per_reference(context, &reference, &body, |context| {
-                money::transfer_reserves(context, to, units)
+                transfers::transfer_at_rate(context, to, units)
             }),
+            Act::TransferFunds {
+                to,
+                units,
+                sent,
+                received,
+                reference,
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                transfers::transfer_funds(context, to, units, sent.as_ref(), received.as_ref())
+            }),
+            Act::Restate {
+                gateway,
+                recorded,
+                held,
+                reference,
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                money::restate_funds(context, &gateway, &recorded, &held)
+            }),
+            Act::WithdrawForeign {
+                gateway,
+                money,
+                reference,
+                ..
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                money::request_foreign_withdrawal(context, gateway, &money, limit, &reference)
+            }),
+            Act::CorrectForeign {
+                gateway,
+                reference,
+                money,
+            } => money::correct_foreign_attestation(context, gateway, reference, &money),
             Act::Withdraw {
                 gateway,
                 units,
                 reference,
             } => run_once_per_reference(context, &reference, &body, |context| {
-                money::request_withdrawal(context, gateway, units, &reference)
+                money::request_withdrawal(context, gateway, units, None, &reference)
             }),
             Act::Correct {
                 gateway,
                 reference,
                 units,
-            } => money::correct_attestation(context, gateway, reference, units),
+            } => money::correct_attestation(context, gateway, reference, units, None),
             Act::Move { from, to, units } => {
-                money::reassign_revoked_gateway_money(context, &from, to, units)
+                transfers::reassign_revoked_gateway_money(context, &from, to, units)
             }
             Act::Liquidate { merchant } => basket::liquidate_defaulted_listing(context, &merchant),
             Act::WriteOff {

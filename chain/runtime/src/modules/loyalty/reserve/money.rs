@@ -7,7 +7,8 @@ use super::funds::ForeignBooks;
 use super::parameters::{CORRECTION, DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use super::state::ISSUER_ACCOUNT;
 use crate::currencies::Money;
-use crate::members::{self, Role, Status};
+use crate::exchange::ensure_within_slippage_limit;
+use crate::members::{self, Role};
 use crate::modules::prelude::*;
 use crate::point::point_asset_id;
 use crate::wmall::pay_income;
@@ -20,7 +21,8 @@ pub const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, 
 const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
 /// The gateway to which a revoked gateway's money last moved.
-const SUCCESSOR_GATEWAYS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
+pub(super) const SUCCESSOR_GATEWAYS: Table<AccountId, AccountId> =
+    Table::new(RESERVE_MODULE, "heirs");
 /// When the council corrects an attestation, it follows the money from a revoked gateway through at
 /// most this many successor gateways.
 const MAX_SUCCESSOR_HOPS: usize = 8;
@@ -35,6 +37,9 @@ pub(super) const PAID_WITHDRAWALS: Table<(u32, u64), ()> = Table::new(RESERVE_MO
 pub const PAYOUTS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "payouts");
 /// The number of each gateway's payouts, by member id.
 pub const PAYOUT_COUNTS: Table<u32, u64> = Table::new(RESERVE_MODULE, "payout-counts");
+
+const CORRECTION_RAISES_MESSAGE: &str =
+    "a correction only lowers an attestation; attest the rest under a new reference";
 
 /// Returns the position of a payout of the gateway with this member id. Payouts count up from 0.
 pub fn payout_position(gateway: u32, number: u64) -> Position {
@@ -97,7 +102,7 @@ pub(super) fn mint_point(context: &mut Context<'_, '_>, to: &AccountId, units: u
 }
 
 /// Loads the record of an active gateway, or an empty record if none is stored.
-fn active_gateway(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
+pub(super) fn active_gateway(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
     let id = members::require_active_member(context, &account, Role::Gateway)?.id;
     Ok(context
         .get(&GATEWAYS, &Position(id.into()))
@@ -169,6 +174,23 @@ pub(super) fn adjust_funds(
     books.take_surplus(context, owed, money.units)
 }
 
+/// Corrects a gateway's foreign funds by the difference between two amounts.
+pub(super) fn restate_funds(
+    context: &mut Context<'_, '_>,
+    gateway: &AccountId,
+    recorded: &Money,
+    held: &Money,
+) -> Outcome {
+    let member = members::require_member(context, gateway)?;
+    if context.sender != wmall_ledger::council() {
+        ensure(context.sender == *gateway, Error::NotOwnFunds)?;
+        member.check_not_frozen(context)?;
+    }
+
+    ensure(recorded.currency == held.currency, Error::WrongCurrency)?;
+    ForeignBooks::load_for(context, member.id, held)?.restate(context, recorded.units, held.units)
+}
+
 fn mint_for_deposit(
     context: &mut Context<'_, '_>,
     mut gateway: Gateway,
@@ -201,10 +223,26 @@ fn mint_for_deposit(
     mint_point(context, to, units)
 }
 
+pub(super) fn request_foreign_withdrawal(
+    context: &mut Context<'_, '_>,
+    gateway: AccountId,
+    money: &Money,
+    limit: u64,
+    reference: &str,
+) -> Outcome {
+    let id = active_gateway(context, gateway)?.id;
+    let units = ForeignBooks::load_for(context, id, money)?.cost(context, money.units)?;
+    ensure_within_slippage_limit(units <= limit)?;
+
+    request_withdrawal(context, gateway, units, Some(money.units), reference)
+}
+
+/// Opens a withdrawal of `units` of POINT. A foreign gateway pays `payout`, or else what the POINT buys.
 pub(super) fn request_withdrawal(
     context: &mut Context<'_, '_>,
     gateway: AccountId,
     units: u64,
+    payout: Option<u64>,
     reference: &str,
 ) -> Outcome {
     let mut gateway = active_gateway(context, gateway)?;
@@ -226,7 +264,7 @@ pub(super) fn request_withdrawal(
     })?;
 
     if let Some(books) = ForeignBooks::load(context, gateway.id) {
-        books.reserve(context, id, units)?;
+        books.reserve(context, id, units, payout)?;
     }
 
     let withdrawal = Withdrawal {
@@ -345,7 +383,7 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
 
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
 /// Returns the part of `units` that could not be deducted, and the gateway's foreign funds.
-fn reduce_attested_money(
+pub(super) fn reduce_attested_money(
     context: &mut Context<'_, '_>,
     gateway: &AccountId,
     units: u64,
@@ -360,12 +398,31 @@ fn reduce_attested_money(
     Ok((units.saturating_sub(taken), books))
 }
 
-/// Lowers an attestation to `units`, and burns the difference from its recipient.
+/// Lowers a foreign attestation to `money`, at the exchange rate at which it has minted.
+pub(super) fn correct_foreign_attestation(
+    context: &mut Context<'_, '_>,
+    gateway: AccountId,
+    reference: String,
+    money: &Money,
+) -> Outcome {
+    let id = members::require_member(context, &gateway)?.id;
+    let amount = ForeignBooks::load_for(context, id, money)?.attested_amount(context, &reference);
+    let attestation = context.get(&ATTESTATIONS, &(gateway, reference.clone()));
+    let (amount, (_, minted, _)) = amount.zip(attestation).ok_or(Error::UnknownAttestation)?;
+    require(context, money.units <= amount, CORRECTION_RAISES_MESSAGE)?;
+
+    let units = mul_div_floor(minted, money.units, amount);
+    correct_attestation(context, gateway, reference, units, Some(money.units))
+}
+
+/// Lowers an attestation to `units`, and burns the difference from its recipient. `amount` is the
+/// foreign money that really arrived, if the sender has stated it.
 pub(super) fn correct_attestation(
     context: &mut Context<'_, '_>,
     gateway: AccountId,
     reference: String,
     units: u64,
+    amount: Option<u64>,
 ) -> Outcome {
     let key = (gateway, reference);
     let (holder, before, until_ms) = context
@@ -380,11 +437,7 @@ pub(super) fn correct_attestation(
     {
         return Err(Error::CannotCorrect.into());
     }
-    require(
-        context,
-        units <= before,
-        "a correction only lowers an attestation; attest the rest under a new reference",
-    )?;
+    require(context, units <= before, CORRECTION_RAISES_MESSAGE)?;
     require(
         context,
         crate::account_name(&holder).is_none(),
@@ -417,63 +470,12 @@ pub(super) fn correct_attestation(
                 let (left, books) = reduce_attested_money(context, debtor, due)?;
                 if let Some(books) = books {
                     let reference = (*debtor == gateway).then_some(key.1.as_str());
-                    books.correct(context, reference, due.saturating_sub(left), before)?;
+                    let amount = amount.filter(|_| left == 0);
+                    books.correct(context, reference, due.saturating_sub(left), before, amount)?;
                 }
                 Ok(left)
             })?;
         ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())
-}
-
-pub(super) fn reassign_revoked_gateway_money(
-    context: &mut Context<'_, '_>,
-    from: &AccountId,
-    to: AccountId,
-    units: u64,
-) -> Outcome {
-    require(
-        context,
-        members::require_member(context, from)?.status == Status::Revoked,
-        "only a revoked gateway's money can be moved",
-    )?;
-
-    send_reserves(context, from, units)?;
-    context.put(&SUCCESSOR_GATEWAYS, from, &to);
-    receive_reserves(context, to, units)
-}
-
-/// Moves reserves from the sender to a gateway that has signed too.
-pub(super) fn transfer_reserves(
-    context: &mut Context<'_, '_>,
-    to: AccountId,
-    units: u64,
-) -> Outcome {
-    let from = active_gateway(context, context.sender)?.account;
-    require(context, from != to, "reserves move to another gateway")?;
-
-    // A fee payer may have signed without reading the action, so its signature is no consent.
-    let is_sponsored = context.fee_payer().is_some_and(|payer| payer != from);
-    ensure(
-        !is_sponsored && context.acts_for(&to),
-        Error::TransferNotSigned,
-    )?;
-
-    send_reserves(context, &from, units)?;
-    receive_reserves(context, to, units)
-}
-
-fn send_reserves(context: &mut Context<'_, '_>, from: &AccountId, units: u64) -> Outcome {
-    let (left, books) = reduce_attested_money(context, from, units)?;
-    ensure(left == 0, Error::NotAttested)?;
-    books.map_or(Ok(()), |books| books.send_value(context, units))
-}
-
-fn receive_reserves(context: &mut Context<'_, '_>, to: AccountId, units: u64) -> Outcome {
-    let mut gateway = active_gateway(context, to)?;
-    gateway.attested = add_checked(gateway.attested, units)?;
-    context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-
-    let books = ForeignBooks::load(context, gateway.id);
-    books.map_or(Ok(()), |books| books.receive_value(context, units))
 }

@@ -4,7 +4,7 @@ use super::basket::{Valued, basket, redemption_cost};
 use super::funds::{FUNDS, Funds, WITHDRAWAL_AMOUNTS};
 use super::money::{GATEWAYS, Gateway, PAID_WITHDRAWALS, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
-use crate::currencies::{Money, last_rate};
+use crate::currencies::{Money, last_rate, reported_rate};
 use crate::exchange::PointsMarket;
 use crate::members::{MEMBERS, Role};
 use crate::modules::prelude::*;
@@ -34,7 +34,7 @@ pub struct Backing {
     pub basket: Vec<Valued>,
 }
 
-/// A gateway that holds a foreign currency, valued at that currency's last exchange rate.
+/// A gateway that holds a foreign currency, valued at the last reports on that currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ForeignGateway {
@@ -83,7 +83,7 @@ pub(crate) enum Query {
         #[serde(with = "Decimal")]
         withdrawal: u64,
     },
-    /// The gateways that hold money backing POINT, but cannot pay withdrawals.
+    /// The gateways that hold money backing POINT, but are not active.
     Unreachable,
     /// The first 256 gateways that hold a foreign currency.
     Foreign,
@@ -94,6 +94,8 @@ pub(crate) enum Query {
         withdrawals: Vec<u64>,
         holder: Option<AccountId>,
     },
+    /// Like `unreachable`, with the gateways whose currency has no valid exchange rate at a time.
+    UnreachableAt { at_ms: u64 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -144,19 +146,31 @@ pub(super) fn read_point_backing(
     }))
 }
 
-/// Returns the gateways that have money behind POINT, but are frozen, revoked or no longer gateways.
+/// Returns the gateways that have money behind POINT, but are frozen, revoked or no longer gateways,
+/// or whose currency is stale at `now_ms`.
 ///
 /// # Errors
 ///
 /// Returns [`StateError`] if the state cannot be read.
 #[doc(hidden)]
-pub fn gateways_unable_to_pay_out(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> {
+pub fn gateways_unable_to_pay_out(
+    state: Reader<'_>,
+    now_ms: Option<u64>,
+) -> Result<Vec<Gateway>, StateError> {
     let mut found = Vec::new();
     for gateway in read_page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SCANNED_ENTRIES)? {
         let can_pay = state
             .get(&MEMBERS, &gateway.account)?
             .is_some_and(|member| member.check_active_as(Role::Gateway).is_ok());
-        if gateway.attested > 0 && !can_pay {
+        let rate = match state.get(&FUNDS, &Position(gateway.id.into()))? {
+            Some(funds) => last_rate(&state, &funds.currency)?,
+            None => None,
+        };
+        let is_stale = rate
+            .zip(now_ms)
+            .is_some_and(|(rate, now_ms)| rate.is_stale(now_ms));
+
+        if gateway.attested > 0 && (!can_pay || is_stale) {
             found.push(gateway);
         }
     }
@@ -170,13 +184,16 @@ pub fn gateways_unable_to_pay_out(state: Reader<'_>) -> Result<Vec<Gateway>, Sta
 pub fn foreign_gateways(state: Reader<'_>) -> Result<Vec<ForeignGateway>, StateError> {
     let mut all = Vec::new();
     for (at, funds) in state.scan(&FUNDS, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE)? {
-        let rate = last_rate(&state, &funds.currency)?;
+        let rate = reported_rate(&state, &funds.currency)?;
         let Some((gateway, rate)) = state.get(&GATEWAYS, &at)?.zip(rate) else {
             continue;
         };
 
         let unreserved = rate.value(funds.held.saturating_sub(funds.reserved));
-        let value = unreserved.saturating_add(gateway.pending);
+        let missing = rate.value(funds.reserved.saturating_sub(funds.held));
+        let value = unreserved
+            .saturating_add(gateway.pending)
+            .saturating_sub(missing);
         all.push(ForeignGateway {
             account: gateway.account,
             funds,
@@ -211,6 +228,7 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Unreachable
+            | Self::UnreachableAt { .. }
             | Self::Foreign
             | Self::Backing { .. }
             | Self::IsReturned { .. }
@@ -226,7 +244,10 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Unreachable => Response::Unreachable(gateways_unable_to_pay_out(state)?),
+            Self::Unreachable => Response::Unreachable(gateways_unable_to_pay_out(state, None)?),
+            Self::UnreachableAt { at_ms } => {
+                Response::Unreachable(gateways_unable_to_pay_out(state, Some(at_ms))?)
+            }
             Self::Foreign => Response::Foreign(foreign_gateways(state)?),
             Self::WithdrawalAmounts {
                 gateway,

@@ -270,7 +270,10 @@ fn liability_with_claim_deadline<S: StateSource>(
         .map_or((0, 0), |listing| (listing.points, listing.minted));
     let held = owed.saturating_sub(in_basket);
 
-    let market = PointsMarket::read(state, merchant, now_ms)?;
+    let market = match claim_until_ms {
+        Some(_) => PointsMarket::read_after_leaving(state, merchant, now_ms)?,
+        None => PointsMarket::read(state, merchant, now_ms)?,
+    };
     let value = market.as_ref().map_or(0, |market| {
         market.scaled_price(BPS).proceeds(owed).unwrap_or(u64::MAX)
     });

@@ -4,8 +4,8 @@ use wmall_proofs::credential::{REQUEST_BYTES, SIGNATURE_BYTES, is_issuer_key};
 
 use super::error::Error;
 use super::state::{
-    HOLDERS, Holder, ISSUERS, Issuer, PLAIN_CERTIFICATES, WeeklyCertificate, holder_position,
-    week_of,
+    HOLDERS, Holder, ISSUERS, Issuer, PLAIN_CERTIFICATES, REKEYED_ISSUERS, WeeklyCertificate,
+    has_replaced_key, holder_position, week_of,
 };
 use crate::modules::prelude::*;
 
@@ -33,6 +33,9 @@ pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) ->
         // From protocol 4 on, an issuer can replace its key. Pseudonyms do not depend on it.
         if !context.is_rule_active(Rule::KeyReplacement) || known.attributes != issuer.attributes {
             return Err(Error::AlreadyExists.into());
+        }
+        if context.is_rule_active(Rule::Recounts) {
+            context.put(&REKEYED_ISSUERS, &sender, &());
         }
     }
 
@@ -126,18 +129,18 @@ pub(super) fn certify_holders(
         )?;
 
         let is_kept = |old: &WeeklyCertificate| old.week >= this_week && old.week != new.week;
-        if is_plain {
+        if is_plain || has_replaced_key(context, &context.sender)? {
             let key = (context.sender, issuer.key.clone(), new.holder);
-            let kept = context
-                .get(&PLAIN_CERTIFICATES, &key)
-                .unwrap_or_default()
-                .into_iter()
-                .filter(is_kept);
-            context.put(
-                &PLAIN_CERTIFICATES,
-                &key,
-                &kept.chain([new.clone()]).collect(),
-            );
+            // A certificate without a signature corrects the signed ones of its week, so it stays first.
+            let is_correction = |old: &WeeklyCertificate| {
+                !is_plain && old.week == new.week && old.signature.is_empty()
+            };
+            let mut all = context.get(&PLAIN_CERTIFICATES, &key).unwrap_or_default();
+            all.retain(|old| is_kept(old) || is_correction(old));
+            all.push(new.clone());
+            context.put(&PLAIN_CERTIFICATES, &key, &all);
+        }
+        if is_plain {
             continue;
         }
 

@@ -4,7 +4,8 @@ use super::error::Error;
 use super::issuing::{MAX_TEXT_BYTES, are_valid_names};
 use super::state::{
     Enrolment, HOLDERS, ISSUERS, Issuer, PLAIN_CERTIFICATES, PSEUDONYMS, PURPOSES, Purpose,
-    PurposeId, PurposeTerms, SESSIONS, WeeklyCertificate, holder_position, week_of,
+    PurposeId, PurposeTerms, SESSIONS, WeeklyCertificate, has_replaced_key, holder_position,
+    week_of,
 };
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
@@ -274,9 +275,12 @@ fn current_certificate(
     holder: AccountId,
     now_ms: u64,
 ) -> StateReadResult<Option<(Issuer, WeeklyCertificate)>> {
-    let signed = state
-        .entry(&HOLDERS, &holder_position(&issuer, &holder))?
-        .map(|holder| holder.certificates);
+    let signed = if has_replaced_key(state, &issuer)? {
+        None
+    } else {
+        let holder = state.entry(&HOLDERS, &holder_position(&issuer, &holder))?;
+        holder.map(|holder| holder.certificates)
+    };
     let registered = state.entry(&ISSUERS, &issuer)?;
     let Some(registered) = registered.filter(|issuer| !issuer.key.is_empty()) else {
         return Ok(None);

@@ -8,6 +8,9 @@ use crate::modules::prelude::*;
 pub const ISSUERS: Table<AccountId, Issuer> = Table::new(CREDENTIALS_MODULE, "issuers");
 /// The accounts that have applied to an issuer, at [`holder_position`].
 pub const HOLDERS: Table<Position, Holder> = Table::new(CREDENTIALS_MODULE, "holders");
+/// The issuers that have replaced their key under protocol 6. The certificates in [`HOLDERS`] do not
+/// say which key has signed them, so only their copies in [`PLAIN_CERTIFICATES`] count for these issuers.
+pub(super) const REKEYED_ISSUERS: Table<AccountId, ()> = Table::new(CREDENTIALS_MODULE, "rekeyed");
 /// The certificates that carry no signature, keyed by issuer, issuer's key and holder. Replacing
 /// the issuer's key therefore invalidates them. Needs protocol 4.
 pub(super) const PLAIN_CERTIFICATES: Table<
@@ -23,6 +26,14 @@ pub(super) const SESSIONS: Table<(PurposeId, AccountId), Vec<u8>> =
 /// The latest enrolment of each pseudonym, by purpose and pseudonym.
 pub(super) const PSEUDONYMS: Table<(PurposeId, Vec<u8>), Enrolment> =
     Table::new(CREDENTIALS_MODULE, "pseudonyms");
+
+/// See [`REKEYED_ISSUERS`].
+pub(super) fn has_replaced_key(
+    state: &impl StateSource,
+    issuer: &AccountId,
+) -> StateReadResult<bool> {
+    Ok(state.is_active(Rule::Recounts)? && state.entry(&REKEYED_ISSUERS, issuer)?.is_some())
+}
 
 const WEEK_MS: u64 = 7 * DAY_MS;
 /// The time from the preceding Monday to the Unix epoch, which was a Thursday. Adding it makes

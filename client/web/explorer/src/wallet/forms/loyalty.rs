@@ -557,9 +557,10 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
         address_field("account", "Address"),
         Field::select("right", "Right", rights),
         limit,
+        number_field("refunds", "POINT per day for refunds").optional(),
     ];
     let about = "All staff can see the merchant's whole account.";
-    let [account, right, limit] = form.ask("Add or change staff", about, fields)?;
+    let [account, right, limit, refunds] = form.ask("Add or change staff", about, fields)?;
 
     let right = right.parse_choice()?;
     let (daily_limit, shown) = if right == Right::Till {
@@ -578,14 +579,29 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
     };
     form.facts.push(("daily_limit", Cell::text(shown)));
 
-    Ok(Intent::Act(
-        members::Act::Delegate {
-            account: account.parse_required()?,
+    let account = account.parse_required()?;
+    let Some(refunds) = refunds.non_empty() else {
+        let act = members::Act::Delegate {
+            account,
             right,
             daily_limit,
-        }
-        .body(),
-    ))
+        };
+        return Ok(Intent::Act(act.body()));
+    };
+    if right != Right::Till {
+        return Err(invalid_input(tr!("only a till has a limit for refunds")).into());
+    }
+
+    let daily_refunds = refunds.parse_point_units()?;
+    let shown = Cell::text(format_point_amount(daily_refunds));
+    form.facts.push(("refunds_per_day", shown));
+    let act = members::Act::ApproveTill {
+        merchant: form.key.account(),
+        account,
+        daily_points: daily_limit,
+        daily_refunds,
+    };
+    Ok(Intent::Act(act.body()))
 }
 
 pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
