@@ -70,7 +70,7 @@ pub(crate) fn backlog_findings(
                     unreachable_backing.join(", ")
                 )
             }),
-            "see `wmall reserve show`; resume each gateway, renew its exchange rate, or have it return the money",
+            "see `wmall reserve show`; resume each gateway, renew its exchange rate, or have it pass the money on with `wmall reserve transfer`",
         ),
         (
             (!expiring_rates.is_empty()).then(|| expiring_rates.join("; ")),

@@ -15,7 +15,7 @@ use crate::rows::{
     COLUMN_ROLES, ColumnLayout, Columns, ROLE_COUNT, RowReader, UNUSED_COLUMN, is_totals_label,
     normalise_name,
 };
-use crate::sale::{ParsedSale, Refund, SaleStatus, parse_id, parse_reference};
+use crate::sale::{ParsedSale, Refund, SaleStatus, is_flag_set, parse_id, parse_reference};
 use crate::sale_cells::SaleCells;
 use crate::text::FileOptions;
 use crate::till;
@@ -28,6 +28,7 @@ const DIRECTION_COLUMN: usize = 8;
 
 const MAX_ROWS: u64 = 10_000_000;
 const REFUND_WITHOUT_SALE_WARNING: &str = "some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales";
+const REPEATED_REFUNDS_WARNING: &str = "repeated rows count once, including refunds; if these are separate refunds, add a column that tells them apart, such as their time, and import the file again";
 const BAD_ROW_HINT: &str = "correct the row; docs/business/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str = "choose the till with --profile, or name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
 
@@ -50,6 +51,18 @@ pub struct ExportOptions {
 }
 
 impl ExportOptions {
+    /// Removes `sale` and `refunded` from a profile's alternative names if `--columns` gives them a role.
+    fn unclaimed_names(&self, names: &str) -> String {
+        let given = self.columns.0.iter().flatten();
+        let given = Vec::from_iter(given.map(|name| normalise_name(name)));
+        let is_claimed = |name: &str| {
+            name != names
+                && ["sale", "refunded"].contains(&name)
+                && given.iter().any(|given| given == name)
+        };
+        Vec::from_iter(names.split('|').filter(|name| !is_claimed(name))).join("|")
+    }
+
     fn multi_row_receipt_mode(&self) -> Option<Lines> {
         self.lines.or(self.profile.file.as_ref()?.lines)
     }
@@ -92,11 +105,12 @@ impl ExportOptions {
             cancelled,
         ];
         let names = std::array::from_fn(|role| {
-            let name = self.columns.0[role]
-                .as_deref()
-                .or(profile_names[role].as_deref());
-            name.filter(|name| *name != "none")
-                .map_or(UNUSED_COLUMN.into(), normalise_name)
+            let name = match (&self.columns.0[role], &profile_names[role]) {
+                (Some(given), _) => Some(given.clone()),
+                (None, listed) => listed.as_deref().map(|names| self.unclaimed_names(names)),
+            };
+            name.filter(|name| name != "none")
+                .map_or(UNUSED_COLUMN.into(), |name| normalise_name(&name))
         });
 
         let layout = ColumnLayout {
@@ -410,7 +424,7 @@ impl Export {
                 .filter(|sale| !["", "-"].contains(sale))
                 .map(Into::into),
         };
-        let refunded = if ["", "-"].contains(&refunded.as_str()) {
+        let refunded = if refunded == "-" || !is_flag_set(refunded) {
             [0; 2]
         } else {
             notation.parse_with_both_marks(line, refunded)?
@@ -476,6 +490,7 @@ impl Export {
 
         let rounds_totals = options.profile.rounds_refund_totals();
         let mut by_sale = rounds_totals.then(TempFileGroups::new).transpose()?;
+        let mut has_repeated_refunds = false;
         let mut overlaps = DuplicateRefundDetector::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
@@ -483,6 +498,12 @@ impl Export {
             let Some(found) = findings.bad_rows.ok_or_record(found)? else {
                 return Ok(());
             };
+
+            let refund_rows = rows.iter().filter(|row| row.statement.is_refund());
+            let refunds = found
+                .iter()
+                .filter(|(.., sale)| matches!(sale.refund, Some(Refund::Of { .. })));
+            has_repeated_refunds |= (1..refund_rows.count()).contains(&refunds.count());
 
             match found.len() {
                 0 => totals.without_member += rows.len() as u64,
@@ -534,7 +555,10 @@ impl Export {
             Ok(())
         })?;
 
-        if totals.duplicates > 0 {
+        // After an import, `--lines sum` would record the same refunds again, under other references.
+        if totals.duplicates > 0 && has_repeated_refunds {
+            findings.warn(REPEATED_REFUNDS_WARNING.into());
+        } else if totals.duplicates > 0 {
             findings.warn(
                 "repeated rows count once; if they are items of one receipt, add --lines sum"
                     .into(),

@@ -57,10 +57,11 @@ export async function refundBill(shop: Shop, bill: BillsBill, units: bigint, lef
   if (!hasStaffRefunds)
     return (await till.refundPayment(bill, units)) ? t("{0} returned as our points", amount) : t("The payment was refunded before.");
 
-  await till.refundBill(`${bill.reference}#${bill.units}-${left}`.slice(-128), bill, units).catch((error: WmallError) => {
+  const { isRepeat } = await till.refundBill(`${bill.reference}#${bill.units}-${left}`.slice(-128), bill, units).catch((error: WmallError) => {
     if (error.resultName !== "daily_limit" || bill.in_points) throw error;
     throw new Notice(t("This exceeds today's limit for refunds. The owner can refund it, or raise the limit."));
   });
+  if (isRepeat) return t("The payment was refunded before.");
 
   const stated = statedAmountOf(bill);
   const both = stated && `${saleAmount(shop, stated.currency, statedPartOf(bill, units))} (${amount})`;

@@ -6,7 +6,7 @@ use super::error::Error;
 use super::order::{Line, Order};
 use super::policy::{DeliveryMethod, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing, not_for_sale_error};
-use crate::currencies::stale_rate_error;
+use crate::currencies::{is_retired, missing_rate_error};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
@@ -136,6 +136,7 @@ pub(super) struct Cart {
     coupon: Option<IssuedCoupon>,
     choices: Choices,
     currency: Option<ShopCurrency>,
+    is_currency_retired: bool,
 }
 
 impl Cart {
@@ -164,7 +165,9 @@ impl Cart {
         let mut policy = Policy::load_as_stated(state, &merchant, currency.as_ref())?;
         let mut coupon = promotions::find_coupon(state, shop, &choices.coupon)?;
 
-        if let Some(ShopCurrency { rate, .. }) = &currency {
+        let mut is_currency_retired = false;
+        if let Some(ShopCurrency { code, rate }) = &currency {
+            is_currency_retired = is_retired(state, code)?;
             lines
                 .iter_mut()
                 .for_each(|(.., pricing)| pricing.convert(rate));
@@ -178,13 +181,14 @@ impl Cart {
             coupon,
             choices,
             currency,
+            is_currency_retired,
         })
     }
 
     /// Returns the charges at a time, and the pricing of each line.
     pub(super) fn compute_charges(self, at_ms: u64) -> Outcome<(Charges, Vec<Pricing>)> {
         if let Some(stale) = self.currency.filter(|shop| shop.rate.is_stale(at_ms)) {
-            return Err(stale_rate_error(&stale.code));
+            return Err(missing_rate_error(&stale.code, self.is_currency_retired));
         }
 
         let mut charges = Charges::default();

@@ -29,7 +29,7 @@ errors! {
         "`wmall order ls` lists the orders";
     NotParty = 1707, "not_party",
         "the sender may not take this step for this order",
-        "sign with the key of the party whose turn it is";
+        "sign with the key of the party whose turn it is; staff need the right `finance` to refund an order";
     WrongState = 1708, "wrong_state" as "wrong_state",
         "the order's state does not allow this step, or its deadline has passed",
         "`wmall order show` shows the order's state and deadline";

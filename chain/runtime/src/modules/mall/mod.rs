@@ -73,7 +73,7 @@ pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 pub use self::trust::{Conduct, CreditRating, ShopCustomer};
 use crate::members::{Member, Right, authorize_merchant_or_staff};
 use crate::modules::prelude::*;
-use crate::payments::run_once_per_reference;
+use crate::payments::{run_once_per_reference, run_refund_once};
 
 /// Returns a merchant that has a shop, if the sender may change its prices.
 fn authorize_shop_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
@@ -256,14 +256,14 @@ impl Module for Mall {
                 providers::buy_report(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Refund { order, ref refund } => {
-                run_once_per_reference(context, &refund.reference, &act.body(), |context| {
+                run_refund_once(context, &order, &refund.reference, &act.body(), |context| {
                     refunds::refund_order(context, order, refund)
                 })
             }
             Act::RefundBill {
                 ref bill,
                 ref refund,
-            } => run_once_per_reference(context, &refund.reference, &act.body(), |context| {
+            } => run_refund_once(context, bill, &refund.reference, &act.body(), |context| {
                 crate::bills::refund_bill(context, bill, refund)
             }),
             Act::NoteCash(ref note) => {

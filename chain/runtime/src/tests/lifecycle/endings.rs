@@ -9,27 +9,37 @@ use crate::tests::equity::consumers::{VOTER_ISSUER, certify_persons, register_is
 /// More cards than a full allowance and the daily exemptions can link.
 const CARDS_OF_A_LEAVER: u8 = 40;
 
+fn link_offer(merchant: u8, card: u8, wallet: AccountId) -> Body {
+    Points::OfferLink {
+        merchant: account(merchant),
+        member: MemberId([100 + card; 16]),
+        account: wallet,
+    }
+    .body()
+}
+
 impl World {
     /// Has a merchant that has left link its cards to new wallets, whose holders can then sell their points.
     pub(super) fn serve_cards_after_leaving(&mut self, merchant: u8) {
+        // The genesis gave the model's merchants a lasting permit. One that joined later loses its permit.
+        let set_permit = |permitted| {
+            let account = account(merchant);
+            Decision::Permit { account, permitted }.body()
+        };
+        self.send(COUNCIL, set_permit(false));
+
         for number in 0..CARDS_OF_A_LEAVER {
             let wallet = blake3::hash(self.next_reference().as_bytes());
-            let offer = Points::OfferLink {
-                merchant: account(merchant),
-                member: MemberId([100 + number; 16]),
-                account: AccountId::of(wallet.as_bytes()),
-            };
+            let offer = link_offer(merchant, number, AccountId::of(wallet.as_bytes()));
 
-            let result = self.send(merchant, offer.body());
+            let result = self.send(merchant, offer);
             if result != "ok" {
                 self.record_violation(Violation::CardsNotServed, result);
                 break;
             }
         }
 
-        // A gateway's payment refills the allowance, so that later steps do not depend on this one.
-        let payment = attest_gateway_deposit(merchant, 1, &self.next_reference());
-        self.send(GATEWAY, payment);
+        self.send(COUNCIL, set_permit(true));
     }
 
     pub(super) fn send_as_committee(&mut self, body: Body) -> String {

@@ -504,9 +504,7 @@ fn lifecycle_model_finds_the_faults_of_protocol_4() {
 #[test]
 fn lifecycle_model_finds_the_faults_of_protocol_5() {
     let found = BTreeSet::from_iter(
-        [0, 2]
-            .into_iter()
-            .flat_map(|seed| World::new(seed, 5).run_to_end().violations.into_keys()),
+        (0..2).flat_map(|seed| World::new(seed, 5).run_to_end().violations.into_keys()),
     );
     let expected = [
         Violation::TradedAtOutdatedRate,

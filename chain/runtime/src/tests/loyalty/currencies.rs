@@ -391,6 +391,11 @@ fn shop_prices_in_sgd_are_converted_and_refunded_as_paid() {
     chain.advance_time(6 * DAY);
     chain.fails(ALICE, order(purchase(&[("mug", 1)])), "stale_currency");
 
+    let mut chain = chain.upgraded_to(6);
+    let currency = "SGD".into();
+    chain.send_ok(COUNCIL, Currencies::Retire { currency }.body());
+    chain.fails(ALICE, order(purchase(&[("mug", 1)])), "retired_currency");
+
     chain.send_ok(TEA_SHOP, set_shop_currency(None));
     chain.send_ok(TEA_SHOP, open_shop());
     chain.send_ok(ALICE, order(purchase(&[("mug", 1)])));

@@ -87,6 +87,10 @@ fn staff_refund_in_parts_from_the_merchants_account_within_their_limits() {
     for _ in 0..2 {
         chain.send_ok(NEW_TILL, refund(1200, "a"));
     }
+    // The owner cannot tell whether the till's refund has arrived, and repeats it.
+    chain.send_ok(TEA_SHOP, refund(1200, "a"));
+    chain.fails(MANAGER, refund(1, "a"), "reference_used");
+    assert_eq!(chain.balance_of(ALICE, POINT), before[1] + 1200);
     assert_eq!(chain.limits_left(NEW_TILL), Some((800, 800, 300)));
     assert_eq!(chain.limits_left(MANAGER), Some((1000, 500, 800)));
     assert_eq!(chain.limits_left(TEA_SHOP), None);

@@ -198,7 +198,7 @@ fn describe_currencies(overview: &Overview) -> String {
     )
 }
 
-async fn fetch_overview(chain: &ChainClient) -> Outcome<Overview> {
+pub(crate) async fn fetch_overview(chain: &ChainClient) -> Outcome<Overview> {
     let found = chain.run_query_if_supported(queries::Currencies {}).await?;
     Ok(found.unwrap_or_default())
 }
@@ -222,10 +222,11 @@ fn build_report(context: &Context, overview: &Overview, file: &ReferenceRates) -
         .as_ref()
         .filter(|_| !overview.foreign.is_empty())
     else {
-        return Err(
-            Failure::with_error_code("not_found", "no foreign currency is listed")
-                .hint("the council runs `wmall currency name`, and then `wmall currency list`"),
-        );
+        return Err(Failure::with_error_code(
+            "not_found",
+            "no foreign currency is listed, or all are retired",
+        )
+        .hint("the council runs `wmall currency name`, and then `wmall currency list`"));
     };
     let lacks = |what: String| {
         let why = format!("the rates of {} lack {what}; nothing was sent", file.day);

@@ -6,7 +6,7 @@ use wmall_chain_runtime::reserve::Act;
 
 use super::backing::format_money;
 use super::currency::{only_if_foreign, parse_currency_code};
-use super::merchant::parse_point_amount;
+use super::merchant::{format_point_amount, parse_point_amount};
 use crate::cmd::chain::prelude::*;
 
 /// Parses an amount with its currency, such as `1250.50 SGD` or `SGD1250.50`.
@@ -143,6 +143,11 @@ impl TransferArgs {
         let sent = sent.await?;
         let received = self.money_of(context, chain, &self.to, self.received.as_ref());
         let received = received.await?;
+
+        if sent.is_some() && received.is_none() {
+            let amount = format_point_amount(self.amount);
+            context.print_notice(format!("note: the recipient signs that money for {amount} POINT has arrived; the sender makes up any difference"));
+        }
 
         let is_given = self.sent.is_some() || self.received.is_some();
         let is_foreign = sent.is_some() || received.is_some();

@@ -120,7 +120,7 @@ pub(crate) enum OrderCommand {
     },
     /// As the merchant, refund a return, some goods or an amount. Refunded goods go back in stock.
     ///
-    /// After an order has closed, the refund comes from the account that sends it.
+    /// After an order has closed, the refund comes from the merchant's account. Before protocol 6, staff pay from their own.
     #[command(after_help = "wmall order refund 7 MUG=1 --reference broken-mug --key shop.key")]
     Refund {
         #[command(flatten)]
@@ -371,13 +371,20 @@ async fn show_order(context: &Context, chain: &ChainClient, id: u64) -> Outcome 
             late_refunds,
         },
         |shown| {
-            let late = shown.late_refunds.as_ref().map(|late| {
-                format!(
-                    "\n\nAfter the closing, the shop has refunded another {} POINT.",
-                    format_point_amount(late.units)
-                )
-            });
-            describe_order(&shown.details) + &late.unwrap_or_default()
+            let Some(late) = &shown.late_refunds else {
+                return describe_order(&shown.details);
+            };
+
+            let mut details = shown.details.clone();
+            details.order.refunded = details.order.refunded.saturating_add(late.units);
+            for (line, quantity) in details.lines.iter_mut().zip(&late.quantities) {
+                line.returned = line.returned.saturating_add(*quantity);
+            }
+            format!(
+                "{}\n\nOf the refunds, {} POINT were paid after the closing.",
+                describe_order(&details),
+                format_point_amount(late.units)
+            )
         },
     )
 }

@@ -5,6 +5,7 @@ use wmall_chain_runtime::mall::{Discount, Offer, Policy, Query};
 use wmall_client::PriceList;
 
 use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::currency::fetch_overview;
 use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount};
 
 /// The options of a command that shows a shop's prices, fees or coupons.
@@ -31,12 +32,17 @@ pub(super) async fn warn_of_stale_rate(context: &Context, prices: &PriceList<'_>
     };
 
     let rate = prices.chain().foreign_currency(&currency.code).await?.rate;
-    if rate.is_none_or(|rate| rate.is_stale(now_ms())) {
-        context.print_notice(format!(
-            "warning: the shop takes no orders until {} has a valid exchange rate",
-            currency.code
-        ));
+    if rate.is_some_and(|rate| !rate.is_stale(now_ms())) {
+        return Ok(());
     }
+
+    let code = &currency.code;
+    let retired = fetch_overview(prices.chain()).await?.retired;
+    let until = match retired.iter().any(|one| one.currency.code == *code) {
+        true => format!("it replaces the retired {code} with `wmall mall currency`"),
+        false => format!("{code} has a valid exchange rate"),
+    };
+    context.print_notice(format!("warning: the shop takes no orders until {until}"));
     Ok(())
 }
 

@@ -6,10 +6,12 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
+use wmall_chain_runtime::mall::{
+    Attribute, Details, FileHash, Listing, MAX_CODE, MAX_TITLE, Variant,
+};
 use wmall_ledger::json::Decimal;
 
-use super::platforms::{FileRows, Platform};
+use super::platforms::{FileRows, Platform, shorten, shorten_options};
 use crate::error::{TillError, invalid_line_error, quoted, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::language::tr;
@@ -115,6 +117,18 @@ pub(super) struct CatalogueRow {
     pub(super) images: Option<Vec<String>>,
     /// Whether the row comes from a shop platform's export, whose names are shortened to fit.
     pub(super) is_from_platform: bool,
+}
+
+/// Shortens the names of a platform's row further, for a chain that counts their bytes.
+pub(super) fn shorten_names(row: &mut CatalogueRow, protocol: u16) {
+    if let Some(options) = &mut row.variant {
+        *options = shorten_options(options, protocol);
+    }
+    for (name, max) in [(&mut row.name, MAX_TITLE), (&mut row.category, MAX_CODE)] {
+        if let Some(name) = name {
+            *name = shorten(name, max, protocol);
+        }
+    }
 }
 
 /// What a catalogue file contains.

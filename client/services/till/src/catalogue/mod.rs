@@ -215,7 +215,7 @@ impl Catalogue {
 
         let mut rows = self.rows.clone();
         for (_, row) in rows.iter_mut().filter(|(_, row)| row.is_from_platform) {
-            platforms::shorten_names(row, protocol);
+            file::shorten_names(row, protocol);
         }
         let (listings, unchanged) = plan_listings(&rows, current, &files)?;
 

@@ -7,7 +7,6 @@ use wmall_chain_api::normalise_id;
 use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE, MAX_VARIANTS};
 use wmall_ledger::{NEWEST_PROTOCOL, name_length};
 
-use super::file::CatalogueRow;
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
 use crate::language::tr;
@@ -142,7 +141,7 @@ impl PlatformRow {
 }
 
 /// Shortens a name to the length `max`, as a protocol version counts it.
-fn shorten(text: &str, max: usize, protocol: u16) -> String {
+pub(super) fn shorten(text: &str, max: usize, protocol: u16) -> String {
     if name_length(text, protocol) <= max {
         return text.into();
     }
@@ -155,7 +154,7 @@ fn shorten(text: &str, max: usize, protocol: u16) -> String {
 }
 
 /// Shortens the longest of a variant's options first, so that a long colour does not hide the size.
-fn shorten_options(options: &str, protocol: u16) -> String {
+pub(super) fn shorten_options(options: &str, protocol: u16) -> String {
     let cut_to = |max| {
         let parts = options.split(OPTION_SEPARATOR);
         Vec::from_iter(parts.map(|one| shorten(one, max, protocol))).join(OPTION_SEPARATOR)
@@ -166,18 +165,6 @@ fn shorten_options(options: &str, protocol: u16) -> String {
         .map(cut_to)
         .find(|name| name_length(name, protocol) <= MAX_CODE)
         .unwrap_or_else(|| shorten(options, MAX_CODE, protocol))
-}
-
-/// Shortens the names of a platform's row further, for a chain that counts their bytes.
-pub(super) fn shorten_names(row: &mut CatalogueRow, protocol: u16) {
-    if let Some(options) = &mut row.variant {
-        *options = shorten_options(options, protocol);
-    }
-    for (name, max) in [(&mut row.name, MAX_TITLE), (&mut row.category, MAX_CODE)] {
-        if let Some(name) = name {
-            *name = shorten(name, max, protocol);
-        }
-    }
 }
 
 /// Shortens an id to the ledger's limit. A hash keeps long ids distinct, and the same in each import.

@@ -294,6 +294,40 @@ fn rows_give_expected_points_or_errors() {
 }
 
 #[test]
+fn columns_with_the_names_of_their_fields_are_read() {
+    for (file, columns, expected) in [
+        ("amount,refunded\n1,7,30,10\n2,7,5,no", "", 25),
+        ("amount,status,refunded\n1,7,30,partly_refunded,10", "", 20),
+        ("amount,sale\n1,7,30\n2,,-20,1", "", 10),
+        ("sale\n1,7,30", "amount=sale", 30),
+    ] {
+        let found = net_points(&format!("reference,member,{file}"), |options| {
+            options.columns = columns.parse().unwrap_or_default();
+        });
+        assert_eq!(found, Ok(expected), "{file}");
+    }
+}
+
+#[test]
+fn advice_for_repeated_refunds_keeps_the_first_refund_as_it_was() {
+    let read = |rows: &str| {
+        let file = format!("reference,member,amount,type,time\n1,7,50,sale\n{rows}");
+        read_export_with_options(file.as_bytes(), |_| ()).unwrap()
+    };
+
+    let mut repeated = read("1,7,10,refund\n1,7,10,refund");
+    let warnings = repeated.findings.warnings.concat();
+    assert!(warnings.contains("tells them apart") && !warnings.contains("--lines"));
+
+    let before = repeated.batches_as_json().unwrap();
+    let mut apart = read("1,7,10,refund,9:00\n1,7,10,refund,9:05");
+    let after = apart.batches_as_json().unwrap();
+    assert_eq!(apart.totals.points_reversed, 20);
+    assert_eq!(before[1][0], after[1][0]);
+    assert_eq!(after[1][0]["points"], -10);
+}
+
+#[test]
 fn built_in_profiles_read_their_exports() {
     for (name, file) in [
         (

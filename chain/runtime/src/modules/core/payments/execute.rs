@@ -8,7 +8,7 @@ use super::parameters::MAX_HOLD_DAYS;
 use super::state::{
     HOLD_COMMITTEES, INVALID_REFERENCE_MESSAGE, MAX_REFERENCE, REFERENCES, Referenced,
 };
-use crate::equity::{self, has_commitment_lapsed, record_commitment};
+use crate::equity::{Error as EquityError, has_commitment_lapsed, record_commitment};
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
@@ -67,7 +67,7 @@ pub(super) fn execute_payment_action(
             return Ok(Some(hold));
         }
         Act::Capture { hold, .. } if has_hold_lapsed(context, hold)? => {
-            return Err(equity::Error::TermEnded.into());
+            return Err(EquityError::TermEnded.into());
         }
         // Anyone may return the funds of a hold that can no longer be captured.
         Act::Void { hold } if has_hold_lapsed(context, hold)? => void_hold(context, hold)?,
@@ -146,18 +146,17 @@ fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
     Ok(context.void(hold)?)
 }
 
-/// Makes an action idempotent, using the sender's `reference` as the idempotency key.
+/// Makes an action idempotent, using `key`, a reference and its owner, as the idempotency key.
 ///
 /// If the reference is new, runs `first_use`, and stores the reference with `content`, the action's
 /// hash. Otherwise the same hash means a retry, which only emits `Repeated`, and a different hash
 /// is an error.
 pub(super) fn run_and_record_reference(
     context: &mut Context<'_, '_>,
-    reference: String,
+    key: (AccountId, String),
     content: [u8; 32],
     first_use: impl FnOnce(&mut Context<'_, '_>) -> Outcome<Option<u64>>,
 ) -> Outcome {
-    let key = (context.sender, reference);
     match context.get(&REFERENCES, &key) {
         Some(first) if first.content == content => {
             emit_event(context, NAME, &Event::Repeated(first))
@@ -186,6 +185,35 @@ pub(crate) fn run_once_per_reference(
     content: &Body,
     action: impl FnOnce(&mut Context<'_, '_>) -> Outcome,
 ) -> Outcome {
+    run_once_per_key(context, context.sender, reference, content, action)
+}
+
+/// Like [`run_once_per_reference`]. From protocol 6 on, the reference also counts once for `sale`,
+/// whichever key sends it. An owner can therefore repeat a refund that the staff may have sent.
+pub(crate) fn run_refund_once(
+    context: &mut Context<'_, '_>,
+    sale: &impl Encode,
+    reference: &str,
+    content: &Body,
+    refund: impl FnOnce(&mut Context<'_, '_>) -> Outcome,
+) -> Outcome {
+    run_once_per_reference(context, reference, content, |context| {
+        if !context.is_rule_active(Rule::StaffRefunds) {
+            return refund(context);
+        }
+
+        let owner = AccountId(blake3::derive_key("wmall 2026 refund v1", &encode(sale)));
+        run_once_per_key(context, owner, reference, content, refund)
+    })
+}
+
+fn run_once_per_key(
+    context: &mut Context<'_, '_>,
+    owner: AccountId,
+    reference: &str,
+    content: &Body,
+    action: impl FnOnce(&mut Context<'_, '_>) -> Outcome,
+) -> Outcome {
     if reference.is_empty() {
         return action(context);
     }
@@ -195,13 +223,8 @@ pub(crate) fn run_once_per_reference(
         is_valid_text(reference, MAX_REFERENCE),
         INVALID_REFERENCE_MESSAGE,
     )?;
-    let is_new = context
-        .get(&REFERENCES, &(context.sender, reference.into()))
-        .is_none();
-    call_module(
-        context,
-        PAYMENTS_MODULE,
-        &(reference, content_hash(content)),
-    )?;
+    let key = (owner, reference.into());
+    let is_new = context.get(&REFERENCES, &key).is_none();
+    call_module(context, PAYMENTS_MODULE, &(key, content_hash(content)))?;
     if is_new { action(context) } else { Ok(()) }
 }

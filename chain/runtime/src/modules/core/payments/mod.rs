@@ -18,8 +18,8 @@ pub(crate) use self::action::content_hash;
 pub use self::action::{Act, Note};
 use self::action::{Event, NAME};
 use self::error::Error;
-pub(crate) use self::execute::run_once_per_reference;
 use self::execute::{execute_payment_action, run_and_record_reference};
+pub(crate) use self::execute::{run_once_per_reference, run_refund_once};
 pub use self::query::OpenHold;
 use self::query::Query;
 pub(crate) use self::state::INVALID_REFERENCE_MESSAGE;
@@ -64,15 +64,18 @@ impl Module for PaymentsModule {
         if reference.is_empty() {
             return execute_payment_action(&act, context).map(drop);
         }
-        run_and_record_reference(context, reference, act.content(), |context| {
-            execute_payment_action(&act, context)
-        })
+        run_and_record_reference(
+            context,
+            (context.sender, reference),
+            act.content(),
+            |context| execute_payment_action(&act, context),
+        )
     }
 
-    /// Records a reference of the sender on behalf of any other module; see `run_once_per_reference`.
+    /// Records a reference on behalf of any other module; see `run_once_per_reference`.
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let (reference, content) = decode_payload(request)?;
-        run_and_record_reference(context, reference, content, |_| Ok(None))
+        let (key, content) = decode_payload(request)?;
+        run_and_record_reference(context, key, content, |_| Ok(None))
     }
 
     fn first_use(receipt: &Receipt) -> Option<TransactionId> {

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ballot_log::{Vote, log_ballot};
 use super::candidates::load_candidates;
 use super::classes::with_reserved_seats_first;
 use super::consumers::require_voter;
@@ -11,7 +12,6 @@ use super::due::Due;
 use super::error::Error;
 use super::locks::{self, BallotOwner, Lock};
 use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
-use super::recount::{self, Vote};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
 
@@ -115,7 +115,7 @@ pub(super) fn cast_election_ballot(
         weight,
         is_consumer,
     } = owner;
-    recount::log_ballot(context, Vote::Election, election.until_ms, &owner);
+    log_ballot(context, Vote::Election, election.until_ms, &owner);
 
     let earlier = context
         .get(&LAST_BALLOT_BY_VOTER, &voter)

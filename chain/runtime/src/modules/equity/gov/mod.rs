@@ -1,6 +1,7 @@
 //! The governance module: locked WMALL, the association's elections, and proposals.
 
 mod action;
+mod ballot_log;
 mod candidates;
 mod classes;
 mod consumers;

@@ -3,13 +3,13 @@
 
 use wmall_ledger::{FAILED_ACTIONS, council};
 
+use super::ballot_log::{Vote, log_ballot};
 use super::candidates::{OFFENDERS, load_candidates, owner_of_replaced_key};
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, BallotOwner, TOTAL_VOTING_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use super::polls;
-use super::recount::{self, Vote};
 use crate::council::Act as Decision;
 use crate::equity::{self, COMMITTEE_START_MS};
 use crate::framework::module::ProposalRequest;
@@ -364,7 +364,7 @@ pub(super) fn vote_on_proposal(context: &mut Context<'_, '_>, id: u64, approves:
         ensure(polls::find_poll(context, id).is_none(), Error::WrongBallot)?;
         let owner = locks::ballot_owner(context, proposal.from_ms)?;
         let BallotOwner { voter, weight, .. } = owner;
-        recount::log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
+        log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
         proposal.subtract_ballot(context, voter);
 
         let sum = if approves {
@@ -385,7 +385,7 @@ pub(super) fn cast_poll_ballot(context: &mut Context<'_, '_>, id: u64, ballot: S
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
     let poll = polls::find_poll(context, id).ok_or(Error::WrongBallot)?;
     let owner = locks::ballot_owner(context, proposal.from_ms)?;
-    recount::log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
+    log_ballot(context, Vote::Proposal(id), proposal.until_ms, &owner);
     poll.cast_ballot(context, id, owner, ballot)
 }
 

@@ -4,68 +4,17 @@
 //! all certificates, and the issuer certifies its real voters again. A recount then takes the other
 //! ballots out of all open votes.
 
+use super::ballot_log::{BALLOT_LOG, Vote, first_position_of};
 use super::consumers::{VOTER_ISSUER, certified_person};
 use super::due::Due;
 use super::error::Error;
-use super::locks::BallotOwner;
 use super::{elections, proposals};
 use crate::credentials::ISSUERS;
 use crate::members::is_frozen;
 use crate::modules::prelude::*;
 
-/// The consumers' ballots, ordered by the end of their vote.
-const BALLOT_LOG: Table<Position, LoggedBallot> = Table::new(GOV_MODULE, "consumer-ballots");
 /// Number of ballots that one scheduled action checks. Small pages make tests cross page boundaries.
 const BALLOTS_PER_STEP: usize = if cfg!(test) { 2 } else { 16 };
-
-#[derive(Clone, Copy, Encode, Decode)]
-pub(super) enum Vote {
-    Election,
-    Proposal(u64),
-}
-
-#[derive(Encode, Decode)]
-struct LoggedBallot {
-    vote: Vote,
-    voter: AccountId,
-    /// The account that cast the ballot, and the person that its certificate named.
-    account: AccountId,
-    person: String,
-    /// The time from which the certificate's issuer was the voters' issuer.
-    issuer_since_ms: u64,
-}
-
-fn first_position_of(until_ms: u64) -> u128 {
-    u128::from(until_ms) << 64
-}
-
-/// Records who has cast a consumer's ballot in a vote that ends at `until_ms`.
-pub(super) fn log_ballot(
-    context: &mut Context<'_, '_>,
-    vote: Vote,
-    until_ms: u64,
-    owner: &BallotOwner,
-) {
-    if !owner.is_consumer || !context.is_rule_active(Rule::Recounts) {
-        return;
-    }
-    let account = context.sender;
-    let Ok(Some(person)) = certified_person(context, account, context.time.0) else {
-        return;
-    };
-
-    let digest = blake3::derive_key("wmall 2026 ballot v1", &encode(&(vote, owner.voter)));
-    let id = u64::from_be_bytes(*digest.first_chunk().unwrap_or(&[0; 8]));
-    let ballot = LoggedBallot {
-        vote,
-        voter: owner.voter,
-        account,
-        person: person.group,
-        issuer_since_ms: person.since_ms,
-    };
-    let at = Position(first_position_of(until_ms) | u128::from(id));
-    context.put(&BALLOT_LOG, &at, &ballot);
-}
 
 /// Returns the time from which the voters' issuer has served, if its certificates count now.
 fn working_issuer_since_ms(context: &Context<'_, '_>) -> Option<u64> {

@@ -15,7 +15,7 @@ errors! {
         "check the bill's reference, its --total, and whether it was paid --in-points";
     AbovePayment = 2303, "above_payment",
         "the refund is empty, or exceeds what is left of the payment",
-        "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount",
+        "check the amount and the earlier refunds; if anything is left, refund it by giving `wmall order refund` --all, or `wmall points refund-bill` no amount",
         { left: Part } => "a refund is above 0, and at most the {left} left of the payment";
     BillCancelled = 2304, "bill_cancelled", "the bill was cancelled", "ask the cashier for a new code";
     TooLateToCancel = 2305, "too_late_to_cancel", "the bill is paid, so it cannot be cancelled", "refund the payment instead";

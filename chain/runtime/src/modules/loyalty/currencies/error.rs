@@ -26,6 +26,6 @@ errors! {
         "post the next day's rates; until then the other reporters outweigh a mistake";
     RetiredCurrency = 2706, "retired_currency",
         "the council has retired the currency",
-        "use another currency; a gateway passes its reserves on with `wmall reserve transfer`",
+        "a shop chooses another currency with `wmall mall currency`, and a gateway passes its reserves on with `wmall reserve transfer`",
         { code: String } => "the council has retired the currency {code}";
 }

@@ -52,19 +52,17 @@ pub(crate) fn valid_rate(
     now_ms: u64,
 ) -> Outcome<CurrencyRate> {
     let rate = load_currency(state, code)?.rate;
-    rate.filter(|rate| !rate.is_stale(now_ms))
-        .ok_or_else(|| missing_rate_error(state, code))
-}
-
-/// Returns the reason why a currency has no valid rate.
-fn missing_rate_error(state: &impl StateSource, code: &str) -> Failure {
-    match is_retired(state, code) {
-        Ok(true) => Error::RetiredCurrency { code: code.into() }.into(),
-        Ok(false) => stale_rate_error(code),
-        Err(error) => error.into(),
+    match rate.filter(|rate| !rate.is_stale(now_ms)) {
+        Some(rate) => Ok(rate),
+        None => Err(missing_rate_error(code, is_retired(state, code)?)),
     }
 }
 
-pub(crate) fn stale_rate_error(code: &str) -> Failure {
-    Error::StaleCurrency { code: code.into() }.into()
+/// Returns the reason why a currency has no valid rate.
+pub(crate) fn missing_rate_error(code: &str, is_retired: bool) -> Failure {
+    let code = code.into();
+    match is_retired {
+        true => Error::RetiredCurrency { code }.into(),
+        false => Error::StaleCurrency { code }.into(),
+    }
 }

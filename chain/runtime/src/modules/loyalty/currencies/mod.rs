@@ -13,7 +13,7 @@ mod state;
 pub use self::action::{Act, ReportedRate};
 use self::error::Error;
 pub(crate) use self::lookup::{
-    is_retired, last_rate, load_currency, reported_rate, stale_rate_error, valid_rate,
+    is_retired, last_rate, load_currency, missing_rate_error, reported_rate, valid_rate,
 };
 #[doc(hidden)]
 pub use self::query::expiring_rates;

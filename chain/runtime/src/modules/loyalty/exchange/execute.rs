@@ -2,13 +2,14 @@
 
 use super::action::{Event, MODULE_NAME};
 use super::error::Error;
-use super::foreign::{StatedRate, count_daily_purchase};
+use super::foreign::StatedRate;
 use super::market::PointsMarket;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
+use super::purchases::count_daily_purchase;
 use super::rate::{FeeMode, PRICES, Posted, Rate};
 use super::rate::{RATE_CUTS, RateCut};
-use crate::currencies::{stale_rate_error, valid_rate};
+use crate::currencies::{missing_rate_error, valid_rate};
 use crate::growth::reward_fee_payment;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -62,7 +63,9 @@ impl PointsMarket {
 
         let staleness = match &stated.foreign {
             _ if stated.rate.at(now_ms).until_ms <= now_ms => Some(Error::StaleRate.into()),
-            Some((code, exchange)) if exchange.is_stale(now_ms) => Some(stale_rate_error(code)),
+            Some((code, exchange)) if exchange.is_stale(now_ms) => {
+                Some(missing_rate_error(code, false))
+            }
             _ => None,
         };
         if needs_standing || staleness.is_some() {

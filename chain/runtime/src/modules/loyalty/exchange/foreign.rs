@@ -5,22 +5,15 @@
 //! and sets the price, because nobody would top up the deposit after a move of the currency.
 
 use super::error::Error;
-use super::market::PointsMarket;
-use super::parameters::DAILY_PURCHASES;
 use super::rate::{PRICES, Posted, RATE_CUTS, RATES, Rate};
 use crate::currencies::{CurrencyRate, is_retired, last_rate, valid_rate};
 use crate::members::DEPARTURE_TIMES_MS;
 use crate::modules::prelude::*;
-use crate::point::describe_point_amount;
 use crate::points::Program;
-use crate::settlement::unreserved_deposit;
 
 /// The rates that are in a foreign currency, by the id of the points.
 pub const FOREIGN_RATES: Table<Position, ForeignRate> =
     Table::new(EXCHANGE_MODULE, "foreign-rates");
-/// The last UTC day on which a merchant's points were bought at a foreign rate, and the POINT paid
-/// on that day. Needs protocol 6.
-const PURCHASES: Table<AccountId, (u64, u64)> = Table::new(EXCHANGE_MODULE, "purchases");
 
 /// Number of copies that one scheduled action rewrites. Small pages make tests cross page boundaries.
 const RATES_PER_REPRICING: usize = if cfg!(test) { 1 } else { 128 };
@@ -197,28 +190,6 @@ impl StatedRate {
             context.put(&RATE_CUTS, merchant, &cut);
         }
     }
-}
-
-/// Counts a purchase for `value` units of POINT against the merchant's daily limit.
-///
-/// The reporters' source is public before they post, so a buyer can know the next exchange rate.
-/// The limit bounds what that costs the deposit.
-pub(super) fn count_daily_purchase(
-    context: &mut Context<'_, '_>,
-    market: &PointsMarket,
-    value: u64,
-) -> Outcome {
-    let merchant = market.program.merchant;
-    let free_deposit = unreserved_deposit(context, market, context.time.0)?;
-    let limit = share_by_parameter(context, free_deposit, &DAILY_PURCHASES);
-
-    let (mut day, mut paid) = context.get(&PURCHASES, &merchant).unwrap_or_default();
-    let fits = try_add_to_daily_total(&mut day, &mut paid, context.time.0, value, limit);
-    let left = describe_point_amount(&limit.saturating_sub(paid));
-    ensure(fits, Error::DailyPurchases { left })?;
-
-    context.put(&PURCHASES, &merchant, &(day, paid));
-    Ok(())
 }
 
 /// Rewrites one page of the converted copies, starting at the position `from`, and schedules the next page.

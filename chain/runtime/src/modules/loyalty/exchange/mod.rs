@@ -7,6 +7,7 @@ mod foreign;
 mod market;
 mod parameters;
 mod positions;
+mod purchases;
 mod query;
 mod rate;
 

@@ -15,7 +15,7 @@ errors! {
         "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall";
     BelowRequiredDeposit = 1203, "below_required_deposit",
         "the deposit would be below its requirement",
-        "deposit more, or withdraw less";
+        "deposit more, or withdraw less; the requirement changes only at the end of a settlement period, also after leaving";
     NotDisputable = 1204, "not_disputable",
         "the statement is not closed, is already disputed, or its dispute window has ended",
         "`wmall settlement show` shows the statement's state";
