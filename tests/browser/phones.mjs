@@ -128,6 +128,7 @@ async function serveMembers(customer, till) {
   await till.sees("This exceeds today's limit for refunds. The owner can refund it, or raise the limit.");
   await till.tap("Confirm", { paid: "4" });
   await till.sees("Refunded", "4.00 POINT");
+  owner("points", "award", "--to", customer.address, "--points", "400", "--reference", `bonus-${till.locale}`);
   await till.page.goto(`${origin}/app/till#refund`);
   await till.inspect("till-refund-by-hand");
   await till.tap("Confirm", { sale: `sale-${till.locale}`, amount: "50" });
@@ -159,7 +160,7 @@ async function serveMembers(customer, till) {
   await customer.tab("Me");
   await customer.tap("Link a member card");
   await customer.tap("Confirm", { merchant: shop });
-  await customer.sees("Your points are worth", "7.00 POINT");
+  await customer.sees("Your points are worth", "11.00 POINT");
 }
 
 async function move(customer, friend) {
@@ -168,9 +169,9 @@ async function move(customer, friend) {
   friend.address = await friend.page.textContent("code");
   await customer.scan(friend);
   for (const [form, fields, amount] of [
-    ["Give", { amount: "25" }, points(customer, 25)],
-    ["Convert", { amount: "200" }, "2.00 POINT"],
-    ["Withdraw", { amount: "1,00", reference: "payout" }, "1.00 POINT"],
+    ["Give", { asset: { index: 1 }, amount: "25" }, points(customer, 25)],
+    ["Convert", { asset: { index: 1 }, amount: "200" }, "2.00 POINT"],
+    ["Withdraw", { amount: "5,00", reference: "payout" }, "5.00 POINT"],
   ]) {
     if (form !== "Give") await customer.tap(form);
     await customer.sees(form === "Withdraw" ? "Provider" : "Amount");
@@ -285,7 +286,7 @@ async function recover(customer, friend) {
 async function closeDay(till) {
   await till.tab("Today");
   const totals = [["Paid by wallet", "28.00 POINT"], ["Refunded to a wallet", "−8.00 POINT"], ["Net", "20.00 POINT"]];
-  totals.push(...[["Points awarded", "2,000"], ["Points taken back", 100], ["Points redeemed", 100]].map(([label, count]) => [label, till.t("{0} points", count)]));
+  totals.push(...[["Points awarded", "2,800"], ["Points taken back", 100], ["Points redeemed", 100]].map(([label, count]) => [label, till.t("{0} points", count)]));
   const text = totals.map(([label, value]) => till.t(label) + value).join("");
   await till.sees(text, `${till.t("Refunds left today")}6.00 POINT`);
   await till.inspect("till-day");

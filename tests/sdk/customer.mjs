@@ -22,11 +22,11 @@ assert.deepEqual([(await chain.pay(key, bill)).isRepeat, (await chain.pay(key, b
 assert.equal(await read(), "paid");
 for (const [line, expected] of [
   ["cash #2 2", /^noted$/],
-  ["repay r1 #2 1.50 0.40", /^repaid$/],
-  ["repay r1 #2 1.50 0.40", /^repaid$/],
-  ["repay r2 #2 1.50 1.20", /^failed: above_payment/],
-  ["repay r2 #2 1.50", /^repaid$/],
-  ["repay r3 #2 9", /^failed: bill_unpaid/],
+  ["repay #r1 #2 1.50 0.40", /^repaid$/],
+  ["repay #r1 #2 1.50 0.40", /^repaid$/],
+  ["repay #r2 #2 1.50 1.20", /^failed: above_payment/],
+  ["repay #r2 #2 1.50", /^repaid$/],
+  ["repay #r3 #2 9", /^failed: bill_unpaid/],
   ["award #3 40 '#", /^awarded/],
   ["redeem #3 15 #", /^redeemed/],
   ["member #", /^25$/],

@@ -140,7 +140,7 @@ async fn import_leaves_respelled_cards_where_older_clients_find_them() {
     run(&format!("points connector opening {both}"));
     assert_eq!(balance("2002"), "500");
 
-    let members = cluster.write("members.txt", b"Ann@x\n1001\n2002\n");
+    let members = cluster.write("members.txt", b"Ann@x\n1,001\n1001\n2002\n");
     let secret = cluster.path("new.secret");
     cluster.run(&split_args(&format!(
         "points rotate-secret {members} -O {secret} --key {}",
