@@ -39,8 +39,8 @@ refuses 'attests SGD, but --amount is in POINT' reserve correct "$bank" --refere
 refuses 'does not pay USD' reserve withdraw "$bank" --amount 1 --currency USD --reference other --key alice.key
 says 'reference was used before' reserve withdraw "$bank" --amount 100 --currency SGD --reference payout-1 --key alice.key
 
-typed "$gateway" 10,14
-eventually reports '"held":"12000000".*"gap":"0"' reserve show
+typed "$gateway" 10,15
+eventually reports '"held":"11993000".*"gap":"0"' reserve show
 
 typed 'currencies: Sell in your own currency' 1,5
 eventually prints 'BOWL.* 58\.7925' mall ls NOODLE
