@@ -11,7 +11,7 @@ use super::{MIB, WAIT_TIMEOUT, small_cluster};
 #[test]
 #[ignore = "test-all"]
 fn bad_upload_leaves_no_object() {
-    let (_cluster, s3) = small_cluster();
+    let (cluster, s3) = small_cluster();
     let other_sha256 = sha256(b"other");
     for (header, code) in [
         (("content-md5", "AAAAAAAAAAAAAAAAAAAAAA=="), "BadDigest"),
@@ -108,6 +108,17 @@ fn bad_upload_leaves_no_object() {
         .assert_error(400, "MaxMessageLengthExceeded");
 
     assert_eq!(s3.call("GET /blocks").xml_values("Key"), ["good", "kept"]);
+
+    s3.call("GET /blocks/bad").assert_error(404, "NoSuchKey");
+    let log = || std::fs::read_to_string(cluster.devnet_dir().join("logs/gateway-1.log")).unwrap();
+    wait_until("the access log has both errors", WAIT_TIMEOUT, || {
+        [
+            r#""operation":"PutObject","status":400,"error":"BadDigest""#,
+            r#""operation":"GetObject","status":404,"error":"NoSuchKey""#,
+        ]
+        .iter()
+        .all(|fields| log().contains(fields))
+    });
 }
 
 #[test]

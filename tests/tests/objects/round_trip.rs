@@ -13,6 +13,7 @@ mod put_get;
 fn files_of_all_sizes_round_trip_and_are_reported() {
     let cluster = Cluster::up();
     cluster.run(&["bucket", "create", "blocks"]);
+    assert_eq!(cluster.run_json(&["ls"])[0]["name"], "blocks");
     let sizes = [
         0usize,
         1,

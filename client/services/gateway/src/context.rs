@@ -86,6 +86,10 @@ pub(crate) struct RequestContext {
     /// The HTTP status of the operation's result. A long operation may have sent 200 before its
     /// result was known.
     pub(crate) status: OnceLock<u16>,
+    /// The name of the S3 operation. It is set once the request's signature has been verified.
+    pub(crate) operation: OnceLock<String>,
+    /// The S3 error code of the result.
+    pub(crate) error_code: OnceLock<String>,
     admitted: OnceLock<(Arc<Caller>, OwnedSemaphorePermit)>,
     memory: Mutex<Vec<MemoryLease>>,
 }
@@ -99,6 +103,8 @@ impl RequestContext {
             long_operation_started: Notify::new(),
             is_throttled: false.into(),
             status: OnceLock::new(),
+            operation: OnceLock::new(),
+            error_code: OnceLock::new(),
             admitted: OnceLock::new(),
             body_error: Mutex::default(),
             memory: Mutex::default(),

@@ -139,6 +139,11 @@ pub(crate) fn s3_error_from_client_error(error: &ClientError) -> S3Error {
     S3Error::with_message(code, reason)
 }
 
+pub(crate) fn code_in_error_xml(xml: &str) -> Option<&str> {
+    let (_, rest) = xml.split_once("<Code>")?;
+    rest.split('<').next()
+}
+
 /// Adds the region and the request id to the XML of an error, and a message where `s3s` gives none.
 pub(crate) fn annotate_error_xml(xml: &str, request_id: &str, region: &str) -> String {
     const DEFAULT_MESSAGES_BY_ERROR_CODE: [(&str, &str); 4] = [
@@ -159,7 +164,7 @@ pub(crate) fn annotate_error_xml(xml: &str, request_id: &str, region: &str) -> S
 
     let known = DEFAULT_MESSAGES_BY_ERROR_CODE
         .iter()
-        .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));
+        .find(|(code, _)| code_in_error_xml(xml) == Some(code) && !xml.contains("<Message>"));
     let message = known
         .map(|(_, message)| format!("<Message>{message}</Message>"))
         .unwrap_or_default();

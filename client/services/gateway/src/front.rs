@@ -228,6 +228,7 @@ impl Frontend {
         let signed = signed?;
 
         if is_form {
+            call.operation.get_or_init(|| "PostObject".into());
             return Box::pin(s3::form::upload(call, &head, body)).await;
         }
         // Check again for an HTML form upload. `guard::check_request` copies some query parameters
@@ -302,12 +303,13 @@ fn build_response(
 
     let status = *call.status.get_or_init(|| response.status().as_u16());
     if let Some(xml) = response.body().bytes().filter(|_| status >= 400) {
-        *response.body_mut() = crate::error::annotate_error_xml(
-            &String::from_utf8_lossy(&xml),
-            id,
-            &call.gateway.region,
-        )
-        .into();
+        // `s3s` has already turned the errors of its operations into XML.
+        let xml = String::from_utf8_lossy(&xml);
+        if let Some(code) = crate::error::code_in_error_xml(&xml) {
+            call.error_code.get_or_init(|| code.into());
+        }
+        *response.body_mut() =
+            crate::error::annotate_error_xml(&xml, id, &call.gateway.region).into();
     }
     response
 }
@@ -395,6 +397,8 @@ impl Drop for ResponseBody {
                 .get()
                 .copied()
                 .unwrap_or(STATUS_CLIENT_CLOSED_REQUEST),
+            operation: self.call.operation.get().cloned(),
+            error: self.call.error_code.get().cloned(),
             bytes: self.sent,
             took_ms: took.as_millis() as u64,
             aborted: self.aborted,

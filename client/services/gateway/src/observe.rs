@@ -25,7 +25,10 @@ pub(crate) struct AccessLogEntry {
     pub(crate) method: String,
     pub(crate) path: String,
     pub(crate) key: Option<wmall_proto::access_key::KeyId>,
+    pub(crate) operation: Option<String>,
     pub(crate) status: u16,
+    /// The S3 error code, such as `NoSuchKey`.
+    pub(crate) error: Option<String>,
     pub(crate) bytes: u64,
     pub(crate) took_ms: u64,
     /// Whether an error cut the response body short.

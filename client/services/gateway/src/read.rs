@@ -72,6 +72,10 @@ impl S3Route for ReadRoute {
 
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
         let call = RequestContext::from_extensions(&request.extensions)?;
+        call.operation.get_or_init(|| match request.method {
+            Method::HEAD => "HeadObject".into(),
+            _ => "GetObject".into(),
+        });
         call.identify_and_admit_caller(request.credentials.as_ref())
             .await?;
 

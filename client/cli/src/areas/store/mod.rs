@@ -80,7 +80,7 @@ pub(crate) enum Store {
     /// Objects keep their CIDs and attributes, and sealed objects stay sealed. Nothing is removed without --delete. The
     /// exit code is 1 if any object failed.
     Mirror(crate::cmd::objects::mirror::MirrorArgs),
-    /// List the objects in a bucket.
+    /// List the objects in a bucket, or the buckets.
     Ls(LsArgs),
     /// Remove an object, all objects under a prefix, or a file that was uploaded without a name.
     ///

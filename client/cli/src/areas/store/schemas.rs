@@ -45,7 +45,7 @@ pub(super) fn add_store_outputs(all: &mut OutputSchemas) {
     all.add::<cmd::objects::snapshot::ShownCid>(&["cid", "snapshot verify"]);
     all.add::<cmd::objects::snapshot::ShownPublisher>(&["snapshot keygen"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
-    all.add::<Vec<cmd::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show"]);
+    all.add::<Vec<cmd::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show", "ls"]);
     all.add::<GradeCounts>(&["bucket grades"]);
     all.add::<inspect::FileView>(&["file show"]);
     all.add::<Vec<ChunkView>>(&["chunk show"]);

@@ -4,6 +4,7 @@ use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::versions::{KEPT_MS, ObjectLock, VersionEntry, VersionKind, VersionListing};
 use wmall_proto::{BucketName, ObjectName};
 
+use super::buckets::{BucketCommand, run_bucket_command};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
@@ -14,26 +15,27 @@ const PAGE_SIZE: u64 = 1000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LsArgs {
-    /// Bucket to list, as BUCKET, or BUCKET/PREFIX for only the names that start with PREFIX.
-    pub(crate) place: String,
+    /// Bucket to list, as BUCKET, or BUCKET/PREFIX for only the names that start with PREFIX. [default: list the
+    /// buckets]
+    pub(crate) place: Option<String>,
     /// Maximum number of entries to show. [default: no limit]
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", requires = "place")]
     pub(crate) limit: Option<u64>,
     /// List only the names that sort after this one. Use it to continue an earlier listing.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", requires = "place")]
     pub(crate) after: Option<ObjectName>,
     /// List one level, like a directory: names that contain TEXT (usually /) after the prefix are shown as one
     /// entry per common prefix.
-    #[arg(long, short, value_name = "TEXT", conflicts_with = "removed", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, short, value_name = "TEXT", requires = "place", conflicts_with = "removed", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) delimiter: Option<String>,
     /// List removed and replaced versions that can still be restored, instead of current objects.
-    #[arg(long)]
+    #[arg(long, requires = "place")]
     pub(crate) removed: bool,
     /// With --removed, continue after this version of the name given in --after, instead of at the next name.
     #[arg(long, value_name = "VERSION", requires_all = ["after", "removed"])]
     pub(crate) former: Option<u64>,
     /// List the versions and delete markers of each object with their locks, as S3 clients see them.
-    #[arg(long, conflicts_with = "removed")]
+    #[arg(long, requires = "place", conflicts_with = "removed")]
     pub(crate) versions: bool,
 }
 
@@ -48,6 +50,10 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
         former,
         versions,
     } = args;
+    let Some(place) = place else {
+        return Box::pin(run_bucket_command(context, BucketCommand::Ls)).await;
+    };
+
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
     let mut remaining = limit.unwrap_or(u64::MAX);

@@ -147,6 +147,7 @@ impl S3Access for Operations {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result {
         let call = RequestContext::from_extensions(context.extensions_mut())?;
         let operation = context.s3_op().name();
+        call.operation.get_or_init(|| operation.into());
         call.identify_and_admit_caller(context.credentials())
             .await?;
 
