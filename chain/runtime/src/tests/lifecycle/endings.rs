@@ -153,7 +153,10 @@ impl World {
             self.send_ok(COUNCIL, Gov::Recount.body());
         }
 
-        self.advance_time(100);
+        // A recount checks one page of ballots per block.
+        for _ in 0..10 {
+            self.advance_time(10);
+        }
         let proposal = self.chain.proposal(id);
         if proposal.no > 0 {
             self.record_violation(Violation::FalsePersonKeptBallot, id);

@@ -31,6 +31,23 @@ fn bought_points_stay_covered_in_claim_period() {
 }
 
 #[test]
+fn merchant_that_leaves_covers_an_announced_rise_from_protocol_6_on() {
+    for (protocol, result) in [(5, "ok"), (6, "open_debt")] {
+        let mut chain = Chain::consortium().upgraded_to(protocol);
+        // A point is worth 100 units, so these points need 95% of the deposit.
+        let points = chain.deposit(TEA_SHOP).open.closing * 95 / 100 / 100;
+        let gift = award(TEA_SHOP, "gift", wallet_customer(CAROL), points);
+        chain.send_ok(TEA_SHOP, gift);
+        chain.copy().send_ok(TEA_SHOP, Membership::Leave.body());
+
+        let rise = set_rate(TEA_SHOP, MERCHANT_RATES[0] * 110 / 100, 30 * DAY);
+        chain.send_ok(TEA_SHOP, rise);
+        let found = chain.send_for_result_name(TEA_SHOP, TEA_SHOP, Membership::Leave.body());
+        assert_eq!(found, result, "{protocol}");
+    }
+}
+
+#[test]
 fn liabilities_and_required_deposit_track_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.send_ok(

@@ -55,17 +55,22 @@ impl PointsMarket {
         Self::read_with(state, merchant, now_ms, StatedRate::load)
     }
 
-    /// Like [`Self::read`], at the price that applies once the merchant has left.
+    /// Like [`Self::read`], at the highest price that can apply once the merchant has left.
     pub(crate) fn read_after_leaving(
         state: &impl StateSource,
         merchant: &AccountId,
         now_ms: u64,
     ) -> StateReadResult<Option<Self>> {
-        if state.is_active(Rule::FixedPriceAfterLeaving)? {
-            Self::read_with(state, merchant, now_ms, StatedRate::load_in_point)
-        } else {
-            Self::read(state, merchant, now_ms)
+        if !state.is_active(Rule::FixedPriceAfterLeaving)? {
+            return Self::read(state, merchant, now_ms);
         }
+
+        // An announced rise still takes effect, and nobody would top up the deposit then.
+        let market = Self::read_with(state, merchant, now_ms, StatedRate::load_in_point)?;
+        Ok(market.map(|market| Self {
+            price: market.purchase_price,
+            ..market
+        }))
     }
 
     fn read_with<S: StateSource>(
